@@ -9,106 +9,109 @@ import (
 	"time"
 
 	redlockgocron "github.com/quorumlock/redlock/gocron"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// together calls ask for many jobs at once. Each must get the answer want within the limit.
-func (w *world) together(limit time.Duration, want error, ask func(job string) error) {
-	w.Helper()
-	began := time.Now()
+// requireConcurrentJobsReturn invokes call concurrently for 20 job names. Every call must return want within limit.
+func (f *fixture) requireConcurrentJobsReturn(limit time.Duration, want error, call func(job string) error) {
+	f.Helper()
+	start := time.Now()
 	errs := make([]error, 20)
 	var jobs sync.WaitGroup
 	for i := range errs {
-		jobs.Go(func() { errs[i] = ask(fmt.Sprint("job", i)) })
+		jobs.Go(func() { errs[i] = call(fmt.Sprint("job", i)) })
 	}
 	jobs.Wait()
 	for _, err := range errs {
-		w.is(err, want)
+		require.ErrorIs(f, err, want)
 	}
-	took := time.Since(began)
+	took := time.Since(start)
 	if took > limit {
-		w.Errorf("the last job was answered after %v, want at most %v", took, limit)
+		f.Errorf("the last call returned after %v, want at most %v", took, limit)
 	}
 }
 
-// delay makes every node slow.
-func (w *world) delay(d time.Duration) {
-	for _, n := range w.fleet.Nodes() {
+func (f *fixture) delayAllNodes(d time.Duration) {
+	for _, n := range f.fleet.Nodes() {
 		n.Delay(d)
 	}
 }
 
+// Jobs that are due at the same time must not accumulate each other's delays or be failed by each other's contexts.
 func TestJobsThatAreDueTogether(t *testing.T) {
-	for name, fail := range map[string]func(*redlocktest.Node){"dead": (*redlocktest.Node).Kill, "silent": (*redlocktest.Node).Cut} {
-		bubble(t, "an Elector gives up on "+name+" nodes after a second", func(w *world) {
-			e := w.elector(w.locks())
-			for _, n := range w.fleet.Nodes() {
+	for name, fail := range map[string]func(*redlocktest.Node){
+		"stopped": (*redlocktest.Node).Kill, "partitioned": (*redlocktest.Node).Cut,
+	} {
+		runScenario(t, "an Elector gives up on "+name+" nodes after a second", func(f *fixture) {
+			elector := f.mustNewElector(f.newRedlock())
+			for _, n := range f.fleet.Nodes() {
 				fail(n)
 			}
-			w.together(1500*time.Millisecond, redlock.ErrNoQuorum, func(string) error { return e.IsLeader(w.Context()) })
+			f.requireConcurrentJobsReturn(1500*time.Millisecond, redlock.ErrNoQuorum, func(string) error { return elector.IsLeader(f.Context()) })
 		})
-		bubble(t, "a Locker gives up on "+name+" nodes after half of its hold", func(w *world) {
-			l, err := redlockgocron.NewLocker(w.locks(), 2*time.Second)
-			w.is(err, nil)
-			for _, n := range w.fleet.Nodes() {
+		runScenario(t, "a Locker gives up on "+name+" nodes after half of its hold", func(f *fixture) {
+			locker, err := redlockgocron.NewLocker(f.newRedlock(), 2*time.Second)
+			require.NoError(f, err)
+			for _, n := range f.fleet.Nodes() {
 				fail(n)
 			}
-			w.together(1500*time.Millisecond, redlock.ErrNoQuorum, func(job string) error {
-				_, err := l.Lock(w.Context(), job)
+			f.requireConcurrentJobsReturn(1500*time.Millisecond, redlock.ErrNoQuorum, func(job string) error {
+				_, err := locker.Lock(f.Context(), job)
 				return err
 			})
 		})
 	}
-	bubble(t, "more jobs than a Locker admits at once wait for their turn, and none is skipped", func(w *world) {
-		l, _ := redlockgocron.NewLocker(w.locks(), 10*time.Millisecond)
-		w.delay(20 * time.Millisecond)
+	runScenario(t, "jobs beyond the Locker's concurrency limit wait instead of being skipped", func(f *fixture) {
+		locker, _ := redlockgocron.NewLocker(f.newRedlock(), 10*time.Millisecond)
+		f.delayAllNodes(20 * time.Millisecond)
 		var skipped atomic.Int64
 		var jobs sync.WaitGroup
 		for i := range 600 {
 			jobs.Go(func() {
-				run, err := l.Lock(w.Context(), fmt.Sprint("job", i))
+				run, err := locker.Lock(f.Context(), fmt.Sprint("job", i))
 				if err != nil {
 					skipped.Add(1)
 					return
 				}
-				_ = run.Unlock(w.Context())
+				_ = run.Unlock(f.Context())
 			})
 		}
 		jobs.Wait()
 		if skipped.Load() > 0 {
-			w.Errorf("%d jobs were skipped", skipped.Load())
+			f.Errorf("%d jobs were skipped", skipped.Load())
 		}
 	})
-	bubble(t, "all run on the leader, and none elsewhere, after few round trips", func(w *world) {
-		one, two := w.elector(w.locks()), w.elector(w.locks())
-		w.delay(10 * time.Millisecond)
-		w.together(200*time.Millisecond, nil, func(string) error { return one.IsLeader(w.Context()) })
-		w.together(200*time.Millisecond, redlock.ErrHeld, func(string) error { return two.IsLeader(w.Context()) })
+	runScenario(t, "all jobs on the leader and on a follower get their result in a few round trips", func(f *fixture) {
+		one, two := f.mustNewElector(f.newRedlock()), f.mustNewElector(f.newRedlock())
+		f.delayAllNodes(10 * time.Millisecond)
+		f.requireConcurrentJobsReturn(200*time.Millisecond, nil, func(string) error { return one.IsLeader(f.Context()) })
+		f.requireConcurrentJobsReturn(200*time.Millisecond, redlock.ErrHeld, func(string) error { return two.IsLeader(f.Context()) })
 	})
-	bubble(t, "the end of a context concerns only its own job", func(w *world) {
-		e := w.elector(w.locks())
-		w.delay(10 * time.Millisecond)
-		ask := func(limit time.Duration) <-chan error {
-			answer := make(chan error, 1)
+	runScenario(t, "a context deadline affects only its own job", func(f *fixture) {
+		elector := f.mustNewElector(f.newRedlock())
+		f.delayAllNodes(10 * time.Millisecond)
+		startIsLeader := func(limit time.Duration) <-chan error {
+			result := make(chan error, 1)
 			go func() {
-				ctx, cancel := context.WithTimeout(w.Context(), limit)
+				ctx, cancel := context.WithTimeout(f.Context(), limit)
 				defer cancel()
-				answer <- e.IsLeader(ctx)
+				result <- elector.IsLeader(ctx)
 			}()
-			time.Sleep(time.Microsecond) // So the jobs wait in this order.
-			return answer
+			time.Sleep(time.Microsecond) // This makes the calls queue in the order in which they were started.
+			return result
 		}
-		first := ask(2 * time.Millisecond)
-		second := ask(4 * time.Millisecond)
-		patient := ask(time.Minute)
-		began := time.Now()
-		w.is(<-ask(time.Millisecond), context.DeadlineExceeded)
-		if time.Since(began) != time.Millisecond {
-			w.Errorf("a job has waited for its turn for %v, with a context of 1ms", time.Since(began))
+		first := startIsLeader(2 * time.Millisecond)
+		second := startIsLeader(4 * time.Millisecond)
+		longTimeout := startIsLeader(time.Minute)
+		start := time.Now()
+		require.ErrorIs(f, <-startIsLeader(time.Millisecond), context.DeadlineExceeded)
+		if time.Since(start) != time.Millisecond {
+			f.Errorf("IsLeader took %v with a timeout of 1ms", time.Since(start))
 		}
-		w.is(<-first, context.DeadlineExceeded)
-		w.is(<-second, context.DeadlineExceeded)
-		w.is(<-patient, nil)
+		require.ErrorIs(f, <-first, context.DeadlineExceeded)
+		require.ErrorIs(f, <-second, context.DeadlineExceeded)
+		require.NoError(f, <-longTimeout)
 	})
 }

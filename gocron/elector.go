@@ -25,15 +25,15 @@ type Elector struct {
 
 	longestQuarantine time.Duration
 
-	term     atomic.Pointer[redlock.Lock] // the last one; nil before the first
-	attempts atomic.Uint64                // how many have begun
+	term     atomic.Pointer[redlock.Lock] // the most recently acquired lock, or nil
+	attempts atomic.Uint64                // the number of attempts started
 
-	// turn is a mutex that a context can give up on. It is held for one attempt or for Resign,
-	// and guards the fields below.
+	// turn is a mutex whose acquisition can be cancelled. It is held during an attempt or Resign, and guards the fields
+	// below.
 	turn           chan struct{}
-	failure        outcome // that of the last attempt that failed
+	failure        outcome // the result of the last failed attempt
 	failedAttempt  uint64  // the number of that attempt
-	followsAnother bool    // whether another host led when the nodes last told
+	followsAnother bool    // whether another host was the leader at the last successful check
 }
 
 // NewElector creates an Elector. name is the lock name and must be the same on all hosts. NewElector returns
@@ -42,7 +42,7 @@ func NewElector(locks *redlock.Locker, name string) (*Elector, error) {
 	if err := prepare(locks, name); err != nil {
 		return nil, err
 	}
-	// The nodes may have forgotten the leader by the time that the first job is due.
+	// Check for a leader now, because the nodes may lose their data before the first job is due.
 	state, _ := locks.Inspect(context.Background(), name)
 	return &Elector{
 		locks:             locks,
@@ -74,10 +74,10 @@ func (e *Elector) IsLeader(ctx context.Context) error {
 
 func (e *Elector) leads() bool { return e.term.Load().Err() == nil }
 
-// campaign makes one attempt to lead. The jobs of a host take turns, or one would be refused
-// because another has just won. A job that has waited for its turn adopts the failure of an
-// attempt that began meanwhile, so it waits for two attempts at most. An earlier attempt does
-// not count, since the leader may have resigned after it.
+// campaign makes one attempt to become the leader. Attempts on a host are serialized; otherwise one job could get
+// ErrHeld because another job has just acquired the lock. A waiting job reuses the failure of any attempt that started
+// while it was waiting, so it waits for at most two attempts. It ignores earlier attempts, because the leader may have
+// resigned since then.
 func (e *Elector) campaign(ctx context.Context) outcome {
 	earlier := e.attempts.Load()
 	select {
@@ -107,7 +107,7 @@ func (e *Elector) campaign(ctx context.Context) outcome {
 	switch {
 	case result.err == nil:
 		e.term.Store(result.lock)
-	case ctx.Err() == nil: // The end of one job's context is no answer for the others.
+	case ctx.Err() == nil: // Other jobs must not reuse a failure caused by this job's context.
 		e.failure = result
 		e.failedAttempt = number
 	}
@@ -119,7 +119,7 @@ func (e *Elector) campaign(ctx context.Context) outcome {
 // Resign returns the same errors as [redlock.Lock.Unlock], including [redlock.ErrNotHeld] if this host has never been
 // the leader.
 func (e *Elector) Resign(ctx context.Context) error {
-	e.turn <- struct{}{} // An attempt that is under way may still win.
+	e.turn <- struct{}{} // An attempt in progress may still acquire the lock.
 	defer func() { <-e.turn }()
 	return e.term.Load().Unlock(ctx)
 }

@@ -14,238 +14,257 @@ import (
 
 	redlockgocron "github.com/quorumlock/redlock/gocron"
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 
-	_ "github.com/quorumlock/redlock/internal/test/racecrash" // bubbles, and -race
+	_ "github.com/quorumlock/redlock/internal/test/racecrash" // prevents synctest crashes under -race
 )
 
-const period = 10 * time.Second // of the job
+// period is the interval of the default job.
+const period = 10 * time.Second
 
-// world is five nodes that may vote, and hosts with the same job.
-type world struct {
+// fixture has five bootstrapped nodes, and simulated hosts that all schedule the same job.
+type fixture struct {
 	*testing.T
-	fleet *redlocktest.Fleet
-	job   gocron.JobDefinition
-	hold  time.Duration
-	stop  []func() // ends a host as a program does that was told to
+	fleet    *redlocktest.Fleet
+	job      gocron.JobDefinition
+	hold     time.Duration // the deduplication window
+	stopHost []func()      // shuts down each host gracefully
 
-	mu    sync.Mutex
-	due   []int64 // for each run that began: when it was due,
-	where []int   // and on which host
+	mu       sync.Mutex
+	runTimes []int64 // the start of each run, rounded to the period, in Unix seconds
+	runHosts []int   // the host of each run
 }
 
-func bubble(t *testing.T, name string, f func(w *world)) {
+// runScenario runs a scenario as a subtest in a synctest bubble.
+func runScenario(t *testing.T, name string, scenario func(f *fixture)) {
 	t.Run(name, func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			w := &world{T: t, fleet: redlocktest.New(t, 5, redlocktest.Piped()), job: gocron.CronJob("*/10 * * * * *", true), hold: period / 2}
-			w.is(w.locks().Bootstrap(t.Context()), nil)
-			time.Sleep(period / 2) // nobody begins when a run is due
-			f(w)
+			f := &fixture{
+				T:     t,
+				fleet: redlocktest.New(t, 5, redlocktest.Piped()),
+				job:   gocron.CronJob("*/10 * * * * *", true),
+				hold:  period / 2,
+			}
+			require.NoError(f, f.newRedlock().Bootstrap(t.Context()))
+			time.Sleep(period / 2) // Start halfway between two runs.
+			scenario(f)
 		})
 	})
 }
 
-func (w *world) is(err, want error) {
-	w.Helper()
-	if !errors.Is(err, want) {
-		w.Fatalf("got %v, want %v", err, want)
-	}
+func (f *fixture) newRedlock(options ...redlock.Option) *redlock.Locker {
+	locker, err := redlock.New(f.fleet.Clients(), options...)
+	require.NoError(f, err)
+	f.Cleanup(func() { _ = locker.Close() })
+	return locker
 }
 
-func (w *world) locks(options ...redlock.Option) *redlock.Locker {
-	l, err := redlock.New(w.fleet.Clients(), options...)
-	w.is(err, nil)
-	w.Cleanup(func() { _ = l.Close() })
-	return l
+func (f *fixture) mustNewElector(locks *redlock.Locker) *redlockgocron.Elector {
+	elector, err := redlockgocron.NewElector(locks, "scheduler")
+	require.NoError(f, err)
+	return elector
 }
 
-func (w *world) elector(locks *redlock.Locker) *redlockgocron.Elector {
-	e, err := redlockgocron.NewElector(locks, "scheduler")
-	w.is(err, nil)
-	return e
+func (f *fixture) withElector(locks *redlock.Locker) gocron.SchedulerOption {
+	return gocron.WithDistributedElector(f.mustNewElector(locks))
 }
 
-func (w *world) elected(locks *redlock.Locker) gocron.SchedulerOption {
-	return gocron.WithDistributedElector(w.elector(locks))
+func (f *fixture) withLocker(locks *redlock.Locker) gocron.SchedulerOption {
+	locker, err := redlockgocron.NewLocker(locks, f.hold)
+	require.NoError(f, err)
+	return gocron.WithDistributedLocker(locker)
 }
 
-func (w *world) locked(locks *redlock.Locker) gocron.SchedulerOption {
-	l, err := redlockgocron.NewLocker(locks, w.hold)
-	w.is(err, nil)
-	return gocron.WithDistributedLocker(l)
-}
-
-// clock is ahead of the real one.
-type clock struct {
+// skewedClock is ahead of the underlying clock by a fixed offset, which may be negative.
+type skewedClock struct {
 	clockwork.Clock
-	ahead time.Duration
+	offset time.Duration
 }
 
-func (c clock) Now() time.Time { return c.Clock.Now().Add(c.ahead) }
+func (c skewedClock) Now() time.Time { return c.Clock.Now().Add(c.offset) }
 
-// hosts starts a host for each number, whose clock is ahead by so many seconds.
-func (w *world) hosts(coordinate func(*redlock.Locker) gocron.SchedulerOption, takes time.Duration, ahead ...time.Duration) {
-	for host, seconds := range ahead {
-		locks, its := w.locks(), clock{clockwork.NewRealClock(), seconds * time.Second}
-		s, err := gocron.NewScheduler(coordinate(locks), gocron.WithClock(its), gocron.WithLocation(time.UTC))
-		w.is(err, nil)
-		_, err = s.NewJob(w.job, gocron.NewTask(func() {
-			w.mu.Lock()
-			w.due, w.where = append(w.due, time.Now().Round(period).Unix()), append(w.where, host)
-			w.mu.Unlock()
-			time.Sleep(takes)
+// clockSkews has one entry per host: how far the host's clock is ahead.
+type clockSkews []time.Duration
+
+// jobTakes is the duration of each run of the job.
+type jobTakes time.Duration
+
+// startHosts starts a scheduler with its own redlock.Locker for each entry of skews.
+func (f *fixture) startHosts(coordinate func(*redlock.Locker) gocron.SchedulerOption, duration jobTakes, skews clockSkews) {
+	for host, skew := range skews {
+		locks := f.newRedlock()
+		hostClock := skewedClock{clockwork.NewRealClock(), skew}
+		s, err := gocron.NewScheduler(coordinate(locks), gocron.WithClock(hostClock), gocron.WithLocation(time.UTC))
+		require.NoError(f, err)
+		_, err = s.NewJob(f.job, gocron.NewTask(func() {
+			f.mu.Lock()
+			f.runTimes = append(f.runTimes, time.Now().Round(period).Unix())
+			f.runHosts = append(f.runHosts, host)
+			f.mu.Unlock()
+			time.Sleep(time.Duration(duration))
 		}), gocron.WithName("report"))
-		w.is(err, nil)
+		require.NoError(f, err)
 		s.Start()
-		w.stop = append(w.stop, func() { _ = errors.Join(s.Shutdown(), locks.Close()) })
-		w.Cleanup(w.stop[len(w.stop)-1])
+		f.stopHost = append(f.stopHost, func() { _ = errors.Join(s.Shutdown(), locks.Close()) })
+		f.Cleanup(f.stopHost[len(f.stopHost)-1])
 	}
 }
 
-// after waits, and wants so many runs since the beginning, each due at another time. It returns their hosts.
-func (w *world) after(d time.Duration, runs int) []int {
-	w.Helper()
+// requireTotalRunsAfter sleeps for d. It then checks the number of runs since the start of the scenario, and that no
+// two of them started in the same period. It returns the host of each run.
+func (f *fixture) requireTotalRunsAfter(d time.Duration, runs int) []int {
+	f.Helper()
 	time.Sleep(d)
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if len(w.due) != runs || len(slices.Compact(slices.Sorted(slices.Values(w.due)))) != runs {
-		w.Fatalf("runs at %v on %v, want %d different times", w.due, w.where, runs)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if len(f.runTimes) != runs || len(slices.Compact(slices.Sorted(slices.Values(f.runTimes)))) != runs {
+		f.Fatalf("runs at %v on %v, want %d different times", f.runTimes, f.runHosts, runs)
 	}
-	return slices.Clone(w.where)
+	return slices.Clone(f.runHosts)
 }
 
+// With a Locker, each scheduled run executes on at most one host. Scenarios use five nodes and start half a period
+// before the first run. Unless they override it, the hold (deduplication window) is half a period.
 func TestLocker(t *testing.T) {
-	bubble(t, "all ask in one moment", func(w *world) {
-		w.hosts(w.locked, time.Millisecond, 0, 0, 0, 0, 0)
-		w.after(10*period, 10)
+	runScenario(t, "hosts with synchronized clocks run the job once per period", func(f *fixture) {
+		f.startHosts(f.withLocker, jobTakes(time.Millisecond), clockSkews{0, 0, 0, 0, 0})
+		f.requireTotalRunsAfter(10*period, 10)
 	})
-	bubble(t, "each thinks that it is due at another moment", func(w *world) {
-		w.hosts(w.locked, time.Millisecond, -2, -1, 0, 1, 2)
-		w.after(10*period, 10)
+	runScenario(t, "hosts with skewed clocks run the job once per period", func(f *fixture) {
+		f.startHosts(f.withLocker, jobTakes(time.Millisecond),
+			clockSkews{-2 * time.Second, -time.Second, 0, time.Second, 2 * time.Second})
+		f.requireTotalRunsAfter(10*period, 10)
 	})
-	bubble(t, "runs are skipped while a long one renews its lock", func(w *world) {
-		w.hosts(w.locked, 5*period/2, 0, 0, 0)
-		w.after(9*period+period/4, 3)
+	runScenario(t, "runs are skipped while a long run renews its lock", func(f *fixture) {
+		f.startHosts(f.withLocker, jobTakes(5*period/2), clockSkews{0, 0, 0})
+		f.requireTotalRunsAfter(9*period+period/4, 3)
 	})
-	bubble(t, "who ends right after a run does not free it for one that is behind", func(w *world) {
-		w.hosts(w.locked, time.Millisecond, 0, -1)
-		w.after(period/2+10*time.Millisecond, 1)
-		w.stop[0]()
-		w.after(3*period/2, 2)
+	runScenario(t, "a lagging host does not repeat the run of a host that has just shut down", func(f *fixture) {
+		f.startHosts(f.withLocker, jobTakes(time.Millisecond), clockSkews{0, -time.Second})
+		f.requireTotalRunsAfter(period/2+10*time.Millisecond, 1)
+		f.stopHost[0]()
+		f.requireTotalRunsAfter(3*period/2, 2)
 	})
-	bubble(t, "nodes that were off between two runs wait for a request before they vote", func(w *world) {
-		w.hosts(w.locked, time.Millisecond, 0, 0)
-		w.after(period, 1)
-		for _, n := range w.fleet.Nodes() {
-			w.is(n.Restart(), nil)
+	runScenario(t, "restarting all nodes between runs delays the next run", func(f *fixture) {
+		f.startHosts(f.withLocker, jobTakes(time.Millisecond), clockSkews{0, 0})
+		f.requireTotalRunsAfter(period, 1)
+		for _, n := range f.fleet.Nodes() {
+			require.NoError(f, n.Restart())
 		}
-		w.after(2*period, 2) // the first of these waits for the quarantine, and its hold covers the second
+		f.requireTotalRunsAfter(2*period, 2) // The next run waits for the quarantine, and its hold suppresses the following run.
 	})
-	bubble(t, "a DurationJob on hosts that started apart runs once a period, with a hold above the MaxTTL", func(w *world) {
-		w.job, w.hold = gocron.DurationJob(time.Minute), 55*time.Second
+	runScenario(t, "a hold above the MaxTTL deduplicates a DurationJob on staggered hosts", func(f *fixture) {
+		f.job, f.hold = gocron.DurationJob(time.Minute), 55*time.Second
 		for range 3 {
-			w.hosts(w.locked, time.Millisecond, 0)
+			f.startHosts(f.withLocker, jobTakes(time.Millisecond), clockSkews{0})
 			time.Sleep(15 * time.Second)
 		}
-		w.after(10*time.Minute, 10)
-		w.stop[0]()
-		w.after(10*time.Minute, 20)
+		f.requireTotalRunsAfter(10*time.Minute, 10)
+		f.stopHost[0]()
+		f.requireTotalRunsAfter(10*time.Minute, 20)
 	})
-	bubble(t, "both names exclude, as in older versions, and a skipped run leaves no hold", func(w *world) {
-		old, ctx := w.locks(), w.Context()
-		l, _ := redlockgocron.NewLocker(w.locks(), time.Hour)
+	runScenario(t, "either lock of an older version blocks a run, and a skipped run leaves no hold", func(f *fixture) {
+		oldVersion, ctx := f.newRedlock(), f.Context()
+		locker, _ := redlockgocron.NewLocker(f.newRedlock(), time.Hour)
 		for _, name := range []string{"report", "report/started"} {
-			k, err := old.Lock(ctx, name, redlock.Wait(time.Second))
-			w.is(err, nil)
-			_, err = l.Lock(ctx, "report")
-			w.is(err, redlock.ErrHeld)
-			w.is(k.Unlock(ctx), nil)
+			lock, err := oldVersion.Lock(ctx, name, redlock.Wait(time.Second))
+			require.NoError(f, err)
+			_, err = locker.Lock(ctx, "report")
+			require.ErrorIs(f, err, redlock.ErrHeld)
+			require.NoError(f, lock.Unlock(ctx))
 		}
 	})
-	bubble(t, "a host that is behind does not repeat a run when silent nodes answer just after the hold", func(w *world) {
+	runScenario(t, "a lagging host does not repeat a run when paused nodes resume after the hold", func(f *fixture) {
 		const hold = 2 * time.Second
-		punctual, _ := redlockgocron.NewLocker(w.locks(), hold)
-		behind, _ := redlockgocron.NewLocker(w.locks(), hold)
-		run, err := punctual.Lock(w.Context(), "report")
-		w.is(err, nil)
-		w.is(run.Unlock(w.Context()), nil)
+		punctual, _ := redlockgocron.NewLocker(f.newRedlock(), hold)
+		behind, _ := redlockgocron.NewLocker(f.newRedlock(), hold)
+		run, err := punctual.Lock(f.Context(), "report")
+		require.NoError(f, err)
+		require.NoError(f, run.Unlock(f.Context()))
 		time.AfterFunc(hold+100*time.Millisecond, func() {
-			for _, n := range w.fleet.Nodes() {
+			for _, n := range f.fleet.Nodes() {
 				n.Resume()
 			}
 		})
 		time.Sleep(hold/2 - 100*time.Millisecond)
-		for _, n := range w.fleet.Nodes() {
+		for _, n := range f.fleet.Nodes() {
 			n.Pause()
 		}
-		_, err = behind.Lock(w.Context(), "report")
-		w.is(err, redlock.ErrNoQuorum)
+		_, err = behind.Lock(f.Context(), "report")
+		require.ErrorIs(f, err, redlock.ErrNoQuorum)
 		time.Sleep(hold)
 	})
-	bubble(t, "a stray key on a node that the majority needs skips no run, unlike a holder", func(w *world) {
-		first, _ := redlockgocron.NewLocker(w.locks(redlock.WithKeyPrefix("")), w.hold)
-		second, _ := redlockgocron.NewLocker(w.locks(redlock.WithKeyPrefix("")), w.hold)
-		w.fleet.Node(0).Kill()
-		w.fleet.Node(1).Kill()
-		w.is(w.fleet.Node(2).Client().Set(w.Context(), "report/started", "stray", time.Second).Err(), nil)
-		_, err := first.Lock(w.Context(), "report")
-		w.is(err, nil)
-		w.together(100*time.Millisecond, redlock.ErrHeld, func(string) error {
-			_, err := second.Lock(w.Context(), "report")
+	runScenario(t, "Lock retries if a stray key blocks the quorum, but not if the lock is held", func(f *fixture) {
+		first, _ := redlockgocron.NewLocker(f.newRedlock(redlock.WithKeyPrefix("")), f.hold)
+		second, _ := redlockgocron.NewLocker(f.newRedlock(redlock.WithKeyPrefix("")), f.hold)
+		f.fleet.Node(0).Kill()
+		f.fleet.Node(1).Kill()
+		require.NoError(f, f.fleet.Node(2).Client().Set(f.Context(), "report/started", "stray", time.Second).Err())
+		_, err := first.Lock(f.Context(), "report")
+		require.NoError(f, err)
+		f.requireConcurrentJobsReturn(100*time.Millisecond, redlock.ErrHeld, func(string) error {
+			_, err := second.Lock(f.Context(), "report")
 			return err
 		})
 	})
-	bubble(t, "a hold that is shorter than a round trip skips no run", func(w *world) {
-		l, _ := redlockgocron.NewLocker(w.locks(), 10*time.Millisecond)
-		w.delay(20 * time.Millisecond)
-		_, err := l.Lock(w.Context(), "report")
-		w.is(err, nil)
+	runScenario(t, "a hold that is shorter than a round trip skips no run", func(f *fixture) {
+		locker, _ := redlockgocron.NewLocker(f.newRedlock(), 10*time.Millisecond)
+		f.delayAllNodes(20 * time.Millisecond)
+		_, err := locker.Lock(f.Context(), "report")
+		require.NoError(f, err)
 	})
-	bubble(t, "nodes that are slow but within their timeout skip no run", func(w *world) {
-		locks := w.locks(redlock.WithNodeTimeout(2 * time.Second))
-		l, _ := redlockgocron.NewLocker(locks, time.Second)
-		elector := w.elector(locks)
-		w.delay(800 * time.Millisecond)
-		_, err := l.Lock(w.Context(), "report")
-		w.is(err, nil)
-		w.is(elector.IsLeader(w.Context()), nil)
+	runScenario(t, "nodes that are slow but within their timeout skip no run", func(f *fixture) {
+		locks := f.newRedlock(redlock.WithNodeTimeout(2 * time.Second))
+		locker, _ := redlockgocron.NewLocker(locks, time.Second)
+		elector := f.mustNewElector(locks)
+		f.delayAllNodes(800 * time.Millisecond)
+		_, err := locker.Lock(f.Context(), "report")
+		require.NoError(f, err)
+		require.NoError(f, elector.IsLeader(f.Context()))
 	})
-	bubble(t, "a hold that is none is found at the start", func(w *world) {
+	runScenario(t, "NewLocker rejects a hold of 1ms or less", func(f *fixture) {
 		for _, hold := range []time.Duration{-1, 0, time.Millisecond} {
-			_, err := redlockgocron.NewLocker(w.locks(), hold)
-			w.is(err, redlock.ErrConfig)
+			_, err := redlockgocron.NewLocker(f.newRedlock(), hold)
+			require.ErrorIs(f, err, redlock.ErrConfig)
 		}
 	})
 }
 
+// With an Elector, only the leader runs the job, which is due once per period.
 func TestElector(t *testing.T) {
-	bubble(t, "one host runs all jobs, and then another", func(w *world) {
-		w.hosts(w.elected, time.Millisecond, 0, 0, 0, 0, 0)
-		led := slices.Compact(w.after(5*period, 5))
-		if len(led) != 1 {
-			w.Errorf("hosts %v have led", led)
+	runScenario(t, "one host runs all jobs, and another takes over when it stops", func(f *fixture) {
+		f.startHosts(f.withElector, jobTakes(time.Millisecond), clockSkews{0, 0, 0, 0, 0})
+		leaders := slices.Compact(f.requireTotalRunsAfter(5*period, 5))
+		if len(leaders) != 1 {
+			f.Errorf("the job ran on hosts %v, want one host", leaders)
 		}
-		w.stop[led[0]]()
-		w.after(5*period, 10)
+		f.stopHost[leaders[0]]()
+		f.requireTotalRunsAfter(5*period, 10)
 	})
-	bubble(t, "resign", func(w *world) {
-		one, two, ctx := w.elector(w.locks()), w.elector(w.locks()), w.Context()
-		w.is(one.Resign(ctx), redlock.ErrNotHeld)
-		w.is(one.IsLeader(ctx), nil)
-		w.is(one.IsLeader(ctx), nil)
-		w.is(two.IsLeader(ctx), redlock.ErrHeld)
-		w.is(one.Resign(ctx), nil)
-		w.is(two.IsLeader(ctx), nil)
-		w.is(one.IsLeader(ctx), redlock.ErrHeld)
+	runScenario(t, "Resign lets another host become the leader", func(f *fixture) {
+		one, two, ctx := f.mustNewElector(f.newRedlock()), f.mustNewElector(f.newRedlock()), f.Context()
+		require.ErrorIs(f, one.Resign(ctx), redlock.ErrNotHeld)
+		require.NoError(f, one.IsLeader(ctx))
+		require.NoError(f, one.IsLeader(ctx))
+		require.ErrorIs(f, two.IsLeader(ctx), redlock.ErrHeld)
+		require.NoError(f, one.Resign(ctx))
+		require.NoError(f, two.IsLeader(ctx))
+		require.ErrorIs(f, one.IsLeader(ctx), redlock.ErrHeld)
 	})
-	bubble(t, "no name is a fault; a node with other settings is none, also when two start at once", func(w *world) {
-		one, two, odd, ctx := w.locks(), w.locks(), w.fleet.Node(0).Client(), w.Context()
+	runScenario(t, "NewElector rejects an empty name, but tolerates contention and a misconfigured node", func(f *fixture) {
+		one, two, ctx := f.newRedlock(), f.newRedlock(), f.Context()
 		_, err := redlockgocron.NewElector(one, "")
-		w.is(err, redlock.ErrConfig)
-		odd.Set(ctx, keyspace.Epoch, strings.Replace(odd.Get(ctx, keyspace.Epoch).Val(), "|10000|", "|20000|", 1), 0)
+		require.ErrorIs(f, err, redlock.ErrConfig)
+
+		// Change the MaxTTL on one node, and hold the lock that a concurrent NewElector would use for its startup
+		// check.
+		client := f.fleet.Node(0).Client()
+		epoch := client.Get(ctx, keyspace.Epoch).Val()
+		client.Set(ctx, keyspace.Epoch, strings.Replace(epoch, "|10000|", "|20000|", 1), 0)
 		_, err = one.Lock(ctx, "scheduler/prepare")
-		w.is(err, nil)
-		w.elector(two)
+		require.NoError(f, err)
+		f.mustNewElector(two)
 	})
 }

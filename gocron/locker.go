@@ -56,7 +56,7 @@ type Locker struct {
 // NewLocker returns [redlock.ErrConfig] if hold is one millisecond or less, or if the underlying redlock.Locker is
 // misconfigured.
 func NewLocker(locks *redlock.Locker, hold time.Duration) (*Locker, error) {
-	if hold <= time.Millisecond { // a number without its unit, say
+	if hold <= time.Millisecond { // The caller probably omitted the unit.
 		return nil, fmt.Errorf("%w: hold %v: must be greater than 1ms", redlock.ErrConfig, hold)
 	}
 	if err := prepare(locks, "gocron"); err != nil {
@@ -76,24 +76,25 @@ func NewLocker(locks *redlock.Locker, hold time.Duration) (*Locker, error) {
 // If nodes are quarantined, for example after a restart, Lock waits until they can vote again, which delays the run.
 // The deduplication window for a delayed run is at least 4 s. See [Locker.SetLongestQuarantine].
 func (l *Locker) Lock(ctx context.Context, name string) (gocron.Lock, error) {
-	// Older versions take these two names in this order. With another order, an old
-	// and a new host could get one name each, and both skip the run.
+	// Older versions acquire these two locks in this order. With a different order, an old and a new host could acquire
+	// one lock each, and both would skip the run.
 	started, err := l.take(ctx, name+"/started", l.hold)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = started.Unlock(context.WithoutCancel(ctx)) }()
 	k, err := l.take(ctx, name, 0)
-	if err != nil { // the last run is not over, say
+	if err != nil { // For example, the previous run is still in progress.
 		started.SetMinHold(0) // A run that was skipped must not delay the next.
 		return nil, err
 	}
 	return k, nil
 }
 
-// take tries to take a name with this MinHold, until it is known who has it or no time is left.
+// take tries to acquire a lock with the given MinHold, retrying until the outcome is final or the time limit is
+// reached.
 func (l *Locker) take(ctx context.Context, name string, minHold time.Duration) (*redlock.Lock, error) {
-	// A host that still asked when hold is over would begin the run once more.
+	// A host that was still retrying after the hold had expired would repeat the run.
 	patience := min(l.hold, l.locks.MaxTTL()) / 2
 	return retry(ctx, patience, func() outcome { return attempt(ctx, l.locks, name, minHold, l.longestQuarantine) })
 }

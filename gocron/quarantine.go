@@ -9,11 +9,11 @@ import (
 )
 
 const (
-	// defaultLongestQuarantine is more than any quarantine lasts with the default settings, also on a cluster.
+	// defaultLongestQuarantine exceeds every quarantine with the default settings, including on a cluster.
 	defaultLongestQuarantine = time.Minute
 
-	// waitBeyondQuarantine is how much longer a run waits than the nodes have announced. They must also catch up, and
-	// behind Sentinel they announce no time until a replica follows the master.
+	// waitBeyondQuarantine is added to the remaining quarantine that the nodes report. They also need time to catch up,
+	// and behind Sentinel they report no duration until a replica is replicating from the master.
 	waitBeyondQuarantine = 20 * time.Second
 )
 
@@ -25,8 +25,8 @@ func (l *Locker) SetLongestQuarantine(d time.Duration) { l.longestQuarantine = d
 // SetLongestQuarantine is like [Locker.SetLongestQuarantine], but applies to IsLeader.
 func (e *Elector) SetLongestQuarantine(d time.Duration) { e.longestQuarantine = d }
 
-// timeToWaitOut returns how long to wait for the nodes after a try has ended with err. The result is 0 unless nodes are
-// in a quarantine of at most longest.
+// timeToWaitOut returns how long to wait for the nodes after TryLock has returned err. The result is 0 unless nodes are
+// quarantined and the remaining time is at most longest.
 func timeToWaitOut(err error, longest time.Duration) time.Duration {
 	if longest <= 0 || !errors.Is(err, redlock.ErrNoQuorum) || !errors.Is(err, node.ErrQuarantine) {
 		return 0
@@ -38,7 +38,7 @@ func timeToWaitOut(err error, longest time.Duration) time.Duration {
 	return left + waitBeyondQuarantine
 }
 
-// quarantineLeft returns the longest time that a node has announced in err, or 0.
+// quarantineLeft returns the longest remaining quarantine that any node reports in err, or 0.
 func quarantineLeft(err error) (longest time.Duration) {
 	switch err := err.(type) {
 	case interface{ Left() time.Duration }:

@@ -10,38 +10,39 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// outcome is the result of one attempt to take a name.
+// outcome is the result of one attempt to acquire a lock.
 type outcome struct {
 	lock  *redlock.Lock
 	err   error
-	final bool // Another attempt would not help: somebody has the name, or the settings are wrong.
+	final bool // Retrying would not help, for example because the lock is held or the configuration is invalid.
 }
 
-// attempt tries once to take a name, and gives silent nodes only the node timeout. Without the Wait they would get
-// seconds, and a host that got the lock so late could begin a run that another has finished. A deadline would be no
-// better, because it would also cut short the nodes that are slow but within their timeout.
+// attempt tries once to acquire a lock. The Wait option limits the wait for unresponsive nodes to the node timeout.
+// Without it, the call could take seconds, and a host that acquired the lock so late could repeat a run that another
+// host has finished. A context deadline is unsuitable, because it would also interrupt nodes that are slow but within
+// their timeout.
 //
-// If that finds nodes in a quarantine of at most longestQuarantine, attempt waits it out.
+// If nodes are quarantined for at most longestQuarantine, attempt waits for them.
 func attempt(ctx context.Context, locks *redlock.Locker, name string, hold, longestQuarantine time.Duration) outcome {
 	options := []redlock.LockOption{host(), redlock.Wait(time.Nanosecond), redlock.MinHold(hold)}
 	lock, err := locks.TryLock(ctx, name, options...)
 	if wait := timeToWaitOut(err, longestQuarantine); wait > 0 {
 		lock, err = locks.TryLock(ctx, name, append(options, redlock.WaitForNodes(wait))...)
 		if errors.Is(err, redlock.ErrNoQuorum) {
-			return outcome{err: err, final: true} // Another attempt would not know how late it is.
+			return outcome{err: err, final: true} // A new attempt would not account for the time already spent.
 		}
 	}
 	if errors.Is(err, redlock.ErrHeld) && errors.As(err, new(*redlock.NodeError)) {
-		// While nodes do not vote, one stray key can refuse every host. It may be that of a host which has crashed, or
-		// which reaches too few nodes.
+		// While some nodes are not voting, one stray key can block every host. The key may belong to a host that has
+		// crashed or can reach too few nodes.
 		state, _ := locks.Inspect(ctx, name)
 		return outcome{err: err, final: state.Held}
 	}
 	return outcome{lock: lock, err: err, final: !errors.Is(err, redlock.ErrNoQuorum)}
 }
 
-// retry makes attempts until one is final, or patience is over. gocron asks only once for each run, so if nodes fail
-// at that moment, the job would run on no host. The same goes for a tie that TryLock could not settle.
+// retry calls try until the outcome is final or patience has elapsed. gocron requests the lock only once per run, so
+// without retries, a brief outage or a split vote that TryLock could not resolve would make every host skip the run.
 func retry(ctx context.Context, patience time.Duration, try func() outcome) (*redlock.Lock, error) {
 	began := time.Now()
 	for {
@@ -57,8 +58,8 @@ func retry(ctx context.Context, patience time.Duration, try func() outcome) (*re
 	}
 }
 
-// prepare takes a lock beside name once, to hear of a name and of options that cannot
-// work, since gocron tells nobody.
+// prepare detects an invalid name or configuration at startup, because gocron does not report such errors by default.
+// It inspects name, and briefly acquires "<name>/prepare".
 func prepare(locks *redlock.Locker, name string) error {
 	ctx := context.Background()
 	_, err := locks.Inspect(ctx, name)
@@ -74,13 +75,13 @@ func prepare(locks *redlock.Locker, name string) error {
 	return err
 }
 
-// passes is asked in place of whether err matches redlock.ErrConfig, which that of a single
-// node does too.
+// passes reports whether err may be transient. Checking for redlock.ErrConfig instead would be wrong, because err also
+// matches it when only a single node is misconfigured.
 func passes(err error) bool {
 	return errors.Is(err, redlock.ErrHeld) || errors.Is(err, redlock.ErrNoQuorum)
 }
 
-// host is what redlock inspect shows of who runs a job.
+// host stores the host name in the lock's metadata, so that redlock inspect shows where a job is running.
 func host() redlock.LockOption {
 	name, _ := os.Hostname()
 	return redlock.Meta(name)

@@ -9,12 +9,12 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// lateContext is the ctx of an event that may come after the call that took its lock has returned. It must not be read,
-// because a framework such as Gin may have given that call's context to another request.
+// lateContext marks the context of an event that may occur after the acquiring call has returned. It must not be read,
+// because a framework such as Gin may have reused that call's context for another request.
 type lateContext interface{ OutlivesCall() }
 
 // readableContext replaces a lateContext by the copy that was made during the call. hasParent is false if that copy is
-// gone, because the lock has ended. A span would then start a trace of its own.
+// gone because the lock is no longer held. A span would then start a separate trace.
 func (o *observer) readableContext(ctx context.Context, e redlock.Event) (readable context.Context, hasParent bool) {
 	if _, isLate := ctx.(lateContext); !isLate {
 		return ctx, true

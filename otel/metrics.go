@@ -27,8 +27,7 @@ type meters struct {
 	nodeEvents                          metric.Int64Counter
 }
 
-// Boundaries from what a round on one machine takes to what a lock may be
-// waited for and held.
+// These are histogram bucket boundaries in seconds: rounds for round trips, and spells for wait and hold times.
 var (
 	rounds = []float64{.0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10}
 	spells = []float64{.001, .005, .01, .05, .1, .5, 1, 5, 10, 30, 60, 300, 1800, 7200}
@@ -69,7 +68,7 @@ func (m *meters) make(meter metric.Meter, nodes metric.Int64Callback) error {
 	return errors.Join(append(errs, err)...)
 }
 
-// labels are the attributes that all metrics of a lock have.
+// labels returns the attributes shared by all metrics of a lock.
 func (o *observer) labels(e redlock.Event) []attribute.KeyValue {
 	if o.names == nil {
 		return nil
@@ -77,7 +76,7 @@ func (o *observer) labels(e redlock.Event) []attribute.KeyValue {
 	return []attribute.KeyValue{nameKey.String(valid(o.names(e.Name)))}
 }
 
-// count counts what is told of a lock.
+// count updates the metrics for a lock event.
 func (m *meters) count(ctx context.Context, e redlock.Event, labels []attribute.KeyValue) {
 	with := func(more ...attribute.KeyValue) metric.MeasurementOption {
 		return metric.WithAttributes(append(more, labels...)...)
@@ -97,7 +96,7 @@ func (m *meters) count(ctx context.Context, e redlock.Event, labels []attribute.
 	case redlock.AcquireStarted:
 		m.acquiring.Add(ctx, 1, with())
 		for _, c := range []metric.Int64Counter{m.lost, m.forgotten, m.writtenBack} {
-			c.Add(ctx, 0, with()) // so that the first is a rise
+			c.Add(ctx, 0, with()) // Start the series at 0, so that the first event shows as an increase.
 		}
 	case redlock.AcquireEnded:
 		m.acquiring.Add(ctx, -1, with())
@@ -122,14 +121,14 @@ func (m *meters) count(ctx context.Context, e redlock.Event, labels []attribute.
 	case redlock.LockDetached:
 		over("detached")
 	case redlock.ReleaseEnded:
-		if !closed(e) { // nobody waited for that
+		if !closed(e) { // A release by Close has no Unlock call to measure.
 			took(m.release, e.Duration)
 		}
 		over("released")
 	}
 }
 
-// closed says whether it was Close that released the lock.
+// closed reports whether the lock was released by Close.
 func closed(e redlock.Event) bool { return errors.Is(e.Err, redlock.ErrClosed) }
 
 func (m *meters) countNode(ctx context.Context, e redlock.Event) {
@@ -146,7 +145,7 @@ func (m *meters) countNode(ctx context.Context, e redlock.Event) {
 	}
 }
 
-// hear keeps what is known of the nodes.
+// hear updates the recorded state of a node from an event.
 func (o *observer) hear(e redlock.Event) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -154,7 +153,7 @@ func (o *observer) hear(e redlock.Event) {
 	switch {
 	case e.Kind == redlock.NodeAdded && n == nil:
 		o.nodes[e.Node] = &node{lockers: 1, up: 1}
-	case n == nil: // told late, by a Locker that was closed
+	case n == nil: // Ignore a late event from a closed Locker.
 	case e.Kind == redlock.NodeAdded:
 		n.lockers++
 	case e.Kind == redlock.NodeRemoved:
@@ -169,7 +168,7 @@ func (o *observer) hear(e redlock.Event) {
 	}
 }
 
-// report is called when metrics are collected.
+// report is the collection callback of the redlock.node.up gauge.
 func (o *observer) report(_ context.Context, gauge metric.Int64Observer) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -70,8 +70,8 @@ func WithMeterProvider(p metric.MeterProvider) Option { return func(o *observer)
 // value, for example "order/42" to "order". Keep the number of distinct values small.
 func WithNames(f func(lock string) string) Option { return func(o *observer) { o.names = f } }
 
-// observer tells of locks and nodes. The state between events is small: one
-// record for each acquisition and lock that is not over, one for each node.
+// observer converts events to metrics and spans. Between events, it keeps one entry per pending acquisition or held
+// lock, and one per node.
 type observer struct {
 	tracers  trace.TracerProvider
 	provider metric.MeterProvider
@@ -85,18 +85,18 @@ type observer struct {
 	nodes map[string]*node
 }
 
-// node is what was last told of one.
+// node is the last reported state of a node.
 type node struct {
-	lockers int   // that have it
+	lockers int   // the number of Lockers that use the node
 	up      int64 // 1 or 0
 }
 
-// record is an acquisition, and then its lock.
+// record is the tracing state of an acquisition and the resulting lock.
 type record struct {
-	acquire, wait trace.Span      // wait is nil while there is none
+	acquire, wait trace.Span      // wait is nil until the call starts waiting
 	caller        context.Context // has the span and the baggage of the call, but no reference to its ctx
 	acquired      bool
-	over          bool // told before it was acquired: it was lost in between
+	over          bool // the call failed or the lock is no longer held; a loss can precede AcquireEnded
 }
 
 // Observer returns a function to pass to [redlock.WithObserver]. Multiple Lockers can share the same function.
@@ -135,11 +135,11 @@ func (o *observer) observe(ctx context.Context, e redlock.Event) {
 	}
 }
 
-// valid is text as OTLP takes it: for any other an exporter drops the whole batch.
+// valid replaces invalid UTF-8, which would make an OTLP exporter drop the whole batch.
 func valid(text string) string { return strings.ToValidUTF8(text, "\uFFFD") }
 
-// errorType puts errors into a few classes, the more telling first: a wait that
-// ended with its ctx matches what it waited for, too.
+// errorType returns the error.type attribute for err. The most informative class comes first, because an error can
+// match several: a cancelled wait also matches the reason for waiting, such as ErrHeld.
 func errorType(err error) string {
 	for _, class := range []struct {
 		is   error

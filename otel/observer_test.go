@@ -18,55 +18,55 @@ import (
 	"go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 
+	"github.com/quorumlock/redlock/internal/test/require"
 	redlockotel "github.com/quorumlock/redlock/otel"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 
-	_ "github.com/quorumlock/redlock/internal/test/racecrash" // bubbles, and -race
+	_ "github.com/quorumlock/redlock/internal/test/racecrash" // prevents synctest crashes under -race
 )
 
-// sdk is OpenTelemetry with its exporters in memory.
-type sdk struct {
+// fixture connects an observer to an OpenTelemetry SDK with in-memory exporters.
+type fixture struct {
 	*testing.T
 	spans   *tracetest.InMemoryExporter
 	reader  *metric.ManualReader
-	request context.Context // has a span
+	request context.Context // carries the root span, #1
 	observe func(context.Context, redlock.Event)
 }
 
-func bubble(t *testing.T, f func(s *sdk), opts ...redlockotel.Option) {
+// runWithObserver runs a test in a synctest bubble, with an observer created from opts.
+func runWithObserver(t *testing.T, test func(f *fixture), opts ...redlockotel.Option) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &sdk{T: t, spans: tracetest.NewInMemoryExporter(), reader: metric.NewManualReader()}
-		tracers, meters := trace.NewTracerProvider(trace.WithSyncer(s.spans)), metric.NewMeterProvider(metric.WithReader(s.reader))
+		f := &fixture{T: t, spans: tracetest.NewInMemoryExporter(), reader: metric.NewManualReader()}
+		tracers := trace.NewTracerProvider(trace.WithSyncer(f.spans))
+		meters := metric.NewMeterProvider(metric.WithReader(f.reader))
 		request, root := tracers.Tracer("test").Start(t.Context(), "request")
 		root.End()
 		observe, err := redlockotel.Observer(append(opts, redlockotel.WithTracerProvider(tracers), redlockotel.WithMeterProvider(meters))...)
-		s.must(err)
-		s.request, s.observe = request, observe
-		f(s)
+		require.NoError(f, err)
+		f.request, f.observe = request, observe
+		test(f)
 	})
 }
 
-func (s *sdk) must(err error) {
-	s.Helper()
-	if err != nil {
-		s.Fatal(err)
-	}
-}
-
-// text has a line for each span, numbered in the order of their ends, and then one for each series.
-func (s *sdk) text() string {
+// telemetryText renders one line per span, numbered in the order in which the spans ended, and one line per series:
+//
+//	#NUMBER NAME{ATTRIBUTES} in #PARENT, DURATION[, linked to #NUMBER][, EVENT{ATTRIBUTES}]: STATUS "DESCRIPTION"
+//	NAME{ATTRIBUTES} VALUE                for counters and gauges
+//	NAME{ATTRIBUTES} COUNT in SUM UNIT    for histograms
+func (f *fixture) telemetryText() string {
 	encode := func(set attribute.Set) string { return "{" + set.Encoded(attribute.DefaultEncoder()) + "}" }
 	var spans, series []string
-	stubs, number := s.spans.GetSpans(), map[any]int{}
+	stubs, number := f.spans.GetSpans(), map[any]int{}
 	for i, span := range stubs {
 		number[span.SpanContext.SpanID()] = i + 1
 	}
 	for i, span := range stubs {
 		line := fmt.Sprintf("#%d %s%s in #%d, %v", i+1, span.Name, encode(attribute.NewSet(span.Attributes...)),
 			number[span.Parent.SpanID()], span.EndTime.Sub(span.StartTime))
-		for _, l := range span.Links {
-			line += fmt.Sprintf(", linked to #%d", number[l.SpanContext.SpanID()])
+		for _, link := range span.Links {
+			line += fmt.Sprintf(", linked to #%d", number[link.SpanContext.SpanID()])
 		}
 		for _, e := range span.Events {
 			line += ", " + e.Name + encode(attribute.NewSet(e.Attributes...))
@@ -74,10 +74,10 @@ func (s *sdk) text() string {
 		spans = append(spans, fmt.Sprintf("%s: %v %q\n", line, span.Status.Code, span.Status.Description))
 	}
 	var all metricdata.ResourceMetrics
-	s.must(s.reader.Collect(s.Context(), &all))
+	require.NoError(f, f.reader.Collect(f.Context(), &all))
 	for _, m := range all.ScopeMetrics[0].Metrics {
 		if m.Description == "" {
-			s.Errorf("%s has no description", m.Name)
+			f.Errorf("%s has no description", m.Name)
 		}
 		sum, _ := m.Data.(metricdata.Sum[int64])
 		gauge, _ := m.Data.(metricdata.Gauge[int64])
@@ -93,53 +93,64 @@ func (s *sdk) text() string {
 	return strings.Join(append(spans, series...), "")
 }
 
-// shows wants lines in the text, in which … stands for anything; none for one that begins with "no ".
-func (s *sdk) shows(lines ...string) {
-	s.Helper()
+// requireTelemetry checks that each pattern matches a whole line of telemetryText, where "…" matches any text. A
+// pattern with the prefix "no " must not match any line.
+func (f *fixture) requireTelemetry(lines ...string) {
+	f.Helper()
 	synctest.Wait()
-	text := s.text()
+	text := f.telemetryText()
 	for _, line := range lines {
-		pattern, none := strings.CutPrefix(regexp.QuoteMeta(line), "no ")
-		if regexp.MustCompile("(?m)^"+strings.ReplaceAll(pattern, "…", ".*")+"$").MatchString(text) == none {
-			s.Fatalf("want %s in\n%s", line, text)
+		pattern, negated := strings.CutPrefix(regexp.QuoteMeta(line), "no ")
+		if regexp.MustCompile("(?m)^"+strings.ReplaceAll(pattern, "…", ".*")+"$").MatchString(text) == negated {
+			f.Fatalf("want %s in\n%s", line, text)
 		}
 	}
 }
 
-// What is made of events in any order that a Locker can tell them is in testdata/stories.txt.
-func TestStories(t *testing.T) {
-	want, err := os.ReadFile("testdata/stories.txt")
-	bubble(t, func(s *sdk) {
-		s.must(err)
+// The observer receives synthetic events, including unusual orders that a Locker can produce. The resulting spans and
+// metrics must match the golden file.
+func TestEventSequences(t *testing.T) {
+	want, err := os.ReadFile("testdata/events.txt")
+	runWithObserver(t, func(f *fixture) {
+		require.NoError(f, err)
 		var id uint64
-		call := func(name string, events ...redlock.Event) {
+		emitLockEvents := func(name string, events ...redlock.Event) {
 			id++
 			for _, e := range append([]redlock.Event{{Kind: redlock.AcquireStarted}}, events...) {
 				e.ID, e.Name = id, name
-				s.observe(s.request, e)
+				f.observe(f.request, e)
 			}
 		}
-		type is = redlock.Event
-		// Taken, its token written back, and lost before the call had returned.
-		call("lost/1", is{Kind: redlock.TokenWrittenBack, Token: 7}, is{Kind: redlock.LockLost, Token: 7, Err: redlock.ErrLost},
-			is{Kind: redlock.AcquireEnded, Token: 7, Rounds: 2, Duration: time.Second})
-		// Detached; a renewal comes back after that, and has nothing to be linked to.
-		call("detached/1", is{Kind: redlock.AcquireEnded, Token: 8}, is{Kind: redlock.LockDetached, Token: 8, Held: time.Hour},
-			is{Kind: redlock.RenewEnded, Token: 8, Duration: time.Minute})
-		// Forgotten, and released by Close: a span of that would tell nothing.
-		call("closed/1", is{Kind: redlock.AcquireEnded, Token: 9}, is{Kind: redlock.LockForgotten, Token: 9},
-			is{Kind: redlock.ReleaseEnded, Token: 9, Err: redlock.ErrClosed})
-		// Text that is no UTF-8 would cost an exporter the whole batch.
-		call("caf\xe9", is{Kind: redlock.WaitStarted}, is{Kind: redlock.WaitEnded}, is{Kind: redlock.RenewEnded},
-			is{Kind: redlock.AcquireEnded, Err: errors.New("node \xe9")})
-		// The classes of errors, the more telling first.
+		type event = redlock.Event
+		// The lock is acquired with a token write-back, and is lost before the call returns.
+		emitLockEvents("lost/1",
+			event{Kind: redlock.TokenWrittenBack, Token: 7},
+			event{Kind: redlock.LockLost, Token: 7, Err: redlock.ErrLost},
+			event{Kind: redlock.AcquireEnded, Token: 7, Rounds: 2, Duration: time.Second})
+		// A renewal finishes after the lock was detached, so its span has no acquire span to link to.
+		emitLockEvents("detached/1",
+			event{Kind: redlock.AcquireEnded, Token: 8},
+			event{Kind: redlock.LockDetached, Token: 8, Held: time.Hour},
+			event{Kind: redlock.RenewEnded, Token: 8, Duration: time.Minute})
+		// The lock is garbage collected and then released by Close, which creates no release span.
+		emitLockEvents("closed/1",
+			event{Kind: redlock.AcquireEnded, Token: 9},
+			event{Kind: redlock.LockForgotten, Token: 9},
+			event{Kind: redlock.ReleaseEnded, Token: 9, Err: redlock.ErrClosed})
+		// Invalid UTF-8 is replaced, because it would make an exporter drop the whole batch.
+		emitLockEvents("caf\xe9",
+			event{Kind: redlock.WaitStarted},
+			event{Kind: redlock.WaitEnded},
+			event{Kind: redlock.RenewEnded},
+			event{Kind: redlock.AcquireEnded, Err: errors.New("node \xe9")})
+		// An error that matches several sentinels gets the most informative error.type.
 		for _, err := range []error{errors.Join(context.Canceled, redlock.ErrHeld), errors.Join(context.DeadlineExceeded, redlock.ErrNoQuorum),
 			redlock.ErrClosed, redlock.ErrLost, fmt.Errorf("%w: node a", redlock.ErrNoQuorum), redlock.ErrHeld,
 			fmt.Errorf("%w: %w", redlock.ErrNoQuorum, redlock.ErrOverloaded)} {
-			call("failed/1", is{Kind: redlock.AcquireEnded, Err: err})
+			emitLockEvents("failed/1", event{Kind: redlock.AcquireEnded, Err: err})
 		}
 		for _, e := range []redlock.Event{
-			{Kind: redlock.NodeDown, Node: "late"}, // told by a Locker that was closed
+			{Kind: redlock.NodeDown, Node: "late"}, // a late event from a closed Locker
 			{Kind: redlock.NodeAdded, Node: "\xe9"},
 			{Kind: redlock.NodeAdded, Node: "empty"}, {Kind: redlock.NodeQuarantined, Node: "empty", Err: errors.New("for 10s")},
 			{Kind: redlock.NodeAdded, Node: "back"}, {Kind: redlock.NodeQuarantined, Node: "back"}, {Kind: redlock.NodeSettled, Node: "back"},
@@ -147,60 +158,97 @@ func TestStories(t *testing.T) {
 			{Kind: redlock.NodeMayEvict, Node: "back"}, {Kind: redlock.ReleaseAbandoned, Node: "back"},
 			{Kind: redlock.OverloadStarted}, {Kind: redlock.OverloadStarted}, {Kind: redlock.OverloadEnded},
 		} {
-			s.observe(s.Context(), e)
+			f.observe(f.Context(), e)
 		}
-		if got := s.text(); got != string(want) {
-			s.Errorf("got:\n%s", got)
+		if got := f.telemetryText(); got != string(want) {
+			f.Errorf("got:\n%s", got)
 		}
 	}, redlockotel.WithNames(func(lock string) string { return strings.TrimSuffix(lock, "/1") }))
 }
 
-// Locks on nodes: one that is taken, waited for, extended and released, one that
-// is lost, and nodes that go and come back.
+// A real Locker acquires, extends and releases a lock while another call waits for it. The waiter then loses the lock
+// when two nodes are killed, and finally the nodes recover.
+//
+// Expected spans read "#number name{attributes} in #parent, duration: status", where #1 is the caller's span. Metrics
+// read "name{attributes} value", with "count in sum" for histograms. "…" is a wildcard, and "no " negates a pattern.
 func TestLocker(t *testing.T) {
-	bubble(t, func(s *sdk) {
-		fleet, ctx := redlocktest.New(s, 3, redlocktest.Piped()), s.request
-		open := func() *redlock.Locker {
-			l, err := redlock.New(fleet.Clients(), redlock.WithNodeNames("a", "b", "c"), redlock.WithObserver(s.observe))
-			s.must(err)
-			s.Cleanup(func() { _ = l.Close() })
-			return l
+	runWithObserver(t, func(f *fixture) {
+		fleet, ctx := redlocktest.New(f, 3, redlocktest.Piped()), f.request
+		newLocker := func() *redlock.Locker {
+			locker, err := redlock.New(fleet.Clients(), redlock.WithNodeNames("a", "b", "c"), redlock.WithObserver(f.observe))
+			require.NoError(f, err)
+			f.Cleanup(func() { _ = locker.Close() })
+			return locker
 		}
-		l := open()
-		s.must(l.Bootstrap(ctx))
-		k, err := l.Lock(ctx, "x", redlock.Meta("host-7"))
-		s.must(errors.Join(err, k.Extend(ctx)))
-		_, _ = l.TryLock(ctx, "x")
-		go l.Do(ctx, "x", func(ctx context.Context, _ *redlock.Lock) error { <-ctx.Done(); return nil })
-		s.shows(fmt.Sprintf(`#2 redlock.acquire{redlock.acquire.rounds=1,redlock.lock.name=x,redlock.lock.token=%d} in #1, 0s: Unset ""`, k.Token()),
-			`#3 redlock.renew{…name=x…} in #1, 0s, linked to #2: Unset ""`, `#4 redlock.acquire{error.type=held,…name=x} in #1, 0s: Unset ""`,
-			"redlock.wait.active{} 1", "redlock.acquire.active{} 1", "redlock.lock.active{} 1", "redlock.renew.duration{} 1 in 0 s")
-		s.must(k.Unlock(ctx))
+		locker := newLocker()
+		require.NoError(f, locker.Bootstrap(ctx))
+		lock, err := locker.Lock(ctx, "x", redlock.Meta("host-7"))
+		require.NoError(f, errors.Join(err, lock.Extend(ctx)))
+		_, _ = locker.TryLock(ctx, "x")
+		go locker.Do(ctx, "x", func(ctx context.Context, _ *redlock.Lock) error {
+			<-ctx.Done()
+			return nil
+		})
+		f.requireTelemetry(
+			fmt.Sprintf(`#2 redlock.acquire{redlock.acquire.rounds=1,redlock.lock.name=x,redlock.lock.token=%d} in #1, 0s: Unset ""`, lock.Token()),
+			`#3 redlock.renew{…name=x…} in #1, 0s, linked to #2: Unset ""`,
+			`#4 redlock.acquire{error.type=held,…name=x} in #1, 0s: Unset ""`,
+			"redlock.wait.active{} 1",
+			"redlock.acquire.active{} 1",
+			"redlock.lock.active{} 1",
+			"redlock.renew.duration{} 1 in 0 s",
+		)
+		require.NoError(f, lock.Unlock(ctx))
 		time.Sleep(time.Second)
 
 		fleet.Node(0).Kill()
 		fleet.Node(1).Kill()
 		time.Sleep(15 * time.Second)
-		// The release and the acquisition of its successor end at the same instant, so their spans come in either order.
-		successor := regexp.MustCompile(`(#\d+) redlock.acquire\{redlock.acquire.rounds=2,`).FindStringSubmatch(s.text())
+		// The release and the acquisition of its successor end at the same instant, so their spans come in either
+		// order.
+		successor := regexp.MustCompile(`(#\d+) redlock.acquire\{redlock.acquire.rounds=2,`).FindStringSubmatch(f.telemetryText())
 		if successor == nil {
-			s.Fatalf("the waiter has no span in\n%s", s.text())
+			f.Fatalf("the waiter has no span in\n%s", f.telemetryText())
 		}
-		s.shows(`… redlock.release{…name=x…} in #1, 0s, linked to #2: Unset ""`, "… redlock.wait{…name=x…} in "+successor[1]+", …",
-			"… redlock.loss{error.type=lost,…name=x…} in #1, 0s, linked to "+successor[1]+": Error …", "no …"+k.Value()+"…", "no …host-7…",
-			"redlock.acquire.duration{} 2 …", "redlock.acquire.duration{error.type=held} 1 …", "redlock.acquire.active{} 0",
-			"redlock.wait.duration{} 1 …", "redlock.wait.active{} 0", "redlock.release.duration{} 1 …",
-			"redlock.renew.duration{error.type=no_quorum} …", "redlock.lock.active{} 0", "redlock.lock.lost{} 1",
-			"redlock.lock.duration{…=released} 1 …", "redlock.lock.duration{…=lost} 1 …",
-			"redlock.node.up{…=a} 0", "redlock.node.up{…=b} 0", "redlock.node.up{…=c} 1")
+		f.requireTelemetry(
+			`… redlock.release{…name=x…} in #1, 0s, linked to #2: Unset ""`,
+			"… redlock.wait{…name=x…} in "+successor[1]+", …",
+			"… redlock.loss{error.type=lost,…name=x…} in #1, 0s, linked to "+successor[1]+": Error …",
+			"no …"+lock.Value()+"…",
+			"no …host-7…",
+			"redlock.acquire.duration{} 2 …",
+			"redlock.acquire.duration{error.type=held} 1 …",
+			"redlock.acquire.active{} 0",
+			"redlock.wait.duration{} 1 …",
+			"redlock.wait.active{} 0",
+			"redlock.release.duration{} 1 …",
+			"redlock.renew.duration{error.type=no_quorum} …",
+			"redlock.lock.active{} 0",
+			"redlock.lock.lost{} 1",
+			"redlock.lock.duration{…=released} 1 …",
+			"redlock.lock.duration{…=lost} 1 …",
+			"redlock.node.up{…=a} 0",
+			"redlock.node.up{…=b} 0",
+			"redlock.node.up{…=c} 1",
+		)
 
-		s.must(errors.Join(fleet.Node(0).Restart(), fleet.Node(1).Restart()))
-		s.must(l.Do(ctx, "y", func(context.Context, *redlock.Lock) error { time.Sleep(5 * time.Second); return nil }))
-		other := open()
-		s.must(l.Close())
-		s.shows("redlock.node.up{…=a} 1", "redlock.node.up{…=b} 1", "redlock.node.up{…=c} 1",
-			"redlock.node.events{…=down,…=a} …", "redlock.node.events{…=quarantined,…=a} …", "redlock.node.events{…=up,…=a} …")
-		s.must(other.Close())
-		s.shows("no redlock.node.up…")
+		require.NoError(f, errors.Join(fleet.Node(0).Restart(), fleet.Node(1).Restart()))
+		require.NoError(f, locker.Do(ctx, "y", func(context.Context, *redlock.Lock) error {
+			time.Sleep(5 * time.Second)
+			return nil
+		}))
+		// The node gauges remain until the last Locker that uses the nodes is closed.
+		other := newLocker()
+		require.NoError(f, locker.Close())
+		f.requireTelemetry(
+			"redlock.node.up{…=a} 1",
+			"redlock.node.up{…=b} 1",
+			"redlock.node.up{…=c} 1",
+			"redlock.node.events{…=down,…=a} …",
+			"redlock.node.events{…=quarantined,…=a} …",
+			"redlock.node.events{…=up,…=a} …",
+		)
+		require.NoError(f, other.Close())
+		f.requireTelemetry("no redlock.node.up…")
 	})
 }

@@ -16,7 +16,7 @@ const (
 	roundsKey = attribute.Key("redlock.acquire.rounds")
 )
 
-// trace makes spans of what is told of a lock.
+// trace starts, updates or ends the span for a lock event.
 func (o *observer) trace(ctx context.Context, e redlock.Event) {
 	if e.Kind == redlock.AcquireStarted {
 		_, span := o.tracer.Start(ctx, "redlock.acquire", trace.WithAttributes(nameKey.String(valid(e.Name))))
@@ -27,7 +27,7 @@ func (o *observer) trace(ctx context.Context, e redlock.Event) {
 		return
 	}
 	r := o.record(e)
-	if r == nil { // a renewal that came back after the end of its lock
+	if r == nil { // A renewal can finish after its lock is no longer held.
 		none := trace.SpanFromContext(context.Background())
 		r = &record{acquire: none, wait: none}
 	}
@@ -52,7 +52,8 @@ func (o *observer) trace(ctx context.Context, e redlock.Event) {
 	}
 }
 
-// record finds what belongs to an event, and forgets what is over with it.
+// record returns the record for an event, or nil. It deletes the record once the acquisition has finished and the lock
+// is not held.
 func (o *observer) record(e redlock.Event) *record {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -73,7 +74,7 @@ func (o *observer) record(e redlock.Event) *record {
 	return r
 }
 
-// past makes a span of what has just ended, linked to the acquisition.
+// past records a span for an operation that has just finished, and links it to the acquire span.
 func (o *observer) past(ctx context.Context, name string, e redlock.Event, r *record) {
 	now := time.Now()
 	opts := []trace.SpanStartOption{
@@ -86,8 +87,7 @@ func (o *observer) past(ctx context.Context, name string, e redlock.Event, r *re
 	end(span, e, trace.WithTimestamp(now))
 }
 
-// end ends a span with what came of it. That somebody else has the lock, or that
-// the caller gave up, is no fault.
+// end ends a span and records the event's result. Contention and cancellation do not set the error status.
 func end(span trace.Span, e redlock.Event, opts ...trace.SpanEndOption) {
 	if e.Token != 0 {
 		span.SetAttributes(tokenKey.Int64(int64(e.Token)))

@@ -8,9 +8,9 @@ import (
 
 // The promtool tests in testdata use synthetic series, so they cannot detect a renamed metric or label value.
 func TestAlertsSelectExportedSeries(t *testing.T) {
-	exported := readFile(t, "testdata/observed.txt") // TestObserve compares this file with the collector's output.
+	exported := mustReadFile(t, "testdata/observed.txt") // TestObserve compares this file with the collector's output.
 	selectorPattern := regexp.MustCompile(`\b(redlock_\w+)(?:\{(.*?)\})?`)
-	selectors := selectorPattern.FindAllStringSubmatch(readFile(t, "alerts.yml"), -1)
+	selectors := selectorPattern.FindAllStringSubmatch(mustReadFile(t, "alerts.yml"), -1)
 	if len(selectors) == 0 {
 		t.Fatal("the rules select no redlock metrics")
 	}
@@ -23,7 +23,7 @@ func TestAlertsSelectExportedSeries(t *testing.T) {
 	}
 }
 
-func readFile(t *testing.T, path string) string {
+func mustReadFile(t *testing.T, path string) string {
 	t.Helper()
 	content, err := os.ReadFile(path)
 	if err != nil {

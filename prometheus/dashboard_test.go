@@ -9,51 +9,55 @@ import (
 	"testing"
 )
 
-// find returns what the first group of the pattern matches in the text, each time.
-func find(pattern, text string) (found []string) {
+// findCaptures returns the first capture group of every match of pattern in text.
+func findCaptures(pattern, text string) (found []string) {
 	for _, m := range regexp.MustCompile(pattern).FindAllStringSubmatch(text, -1) {
 		found = append(found, m[1])
 	}
 	return found
 }
 
-// Each metric that the dashboard queries is exported, with the labels by which it is
-// queried; and each that is exported is on the dashboard.
+// The dashboard queries only exported metrics and labels, and every exported metric appears on the dashboard.
 func TestDashboard(t *testing.T) {
 	dashboard, _ := os.ReadFile("dashboard.json")
-	page, _ := os.ReadFile("testdata/observed.txt") // what a scraper sees, says TestObserve
-	queries := find(`"(?:expr|query)":\s*"((?:[^"\\]|\\.)*)"`, string(dashboard))
-	queries = slices.DeleteFunc(queries, func(q string) bool { return q == "prometheus" }) // the kind of source
+	exported, _ := os.ReadFile("testdata/observed.txt") // TestObserve compares this file with the collector's output.
+	queries := findCaptures(`"(?:expr|query)":\s*"((?:[^"\\]|\\.)*)"`, string(dashboard))
+	queries = slices.DeleteFunc(queries, func(q string) bool { return q == "prometheus" }) // the data source type
 	if !json.Valid(dashboard) || len(queries) < 10 {
-		t.Fatalf("no JSON, or only %d queries", len(queries))
+		t.Fatalf("the dashboard is invalid JSON or has too few queries (%d)", len(queries))
 	}
 	for _, q := range queries {
-		if !answered(q, string(page)) {
-			t.Errorf("%s: not one metric of ours, or labels that it has not", q)
+		if !matchesExportedSeries(q, string(exported)) {
+			t.Errorf("%s: want exactly one exported metric, and only its labels", q)
 		}
 	}
-	for _, name := range find(`# TYPE (\w+)`, string(page)) {
+	for _, name := range findCaptures(`# TYPE (\w+)`, string(exported)) {
 		if !slices.ContainsFunc(queries, func(q string) bool { return strings.Contains(q, name) }) {
-			t.Errorf("%s is exported, and not on the dashboard", name)
+			t.Errorf("%s is exported but missing from the dashboard", name)
 		}
 	}
+	// As a negative control, queries with an unknown metric or label must be detected.
 	for _, q := range []string{"redlock_locks", `redlock_node_up{host=\"a\"}`, "sum by (le, lock) (redlock_hold_seconds_bucket)", "up"} {
-		if answered(q, string(page)) {
-			t.Errorf("the fault of %s is not found", q)
+		if matchesExportedSeries(q, string(exported)) {
+			t.Errorf("the invalid query %s was accepted", q)
 		}
 	}
 }
 
-// answered reports whether the page has all that a query asks for, which is quoted as in JSON.
-func answered(q, page string) bool {
-	names := find(`\b(redlock_\w+)`, q)
+// matchesExportedSeries reports whether a JSON-escaped query uses exactly one redlock metric, and whether that metric
+// and all labels in the query appear in the exported text.
+func matchesExportedSeries(q, exported string) bool {
+	names := findCaptures(`\b(redlock_\w+)`, q)
 	if len(names) != 1 {
 		return false
 	}
-	series := find(`(?m)^(`+names[0]+`\b.*)`, page)
-	has := append(find(`(\w+)="`, strings.Join(series, "")), "job", "instance") // the scraper adds these
-	asked := append(find(`(\w+)=~?\\"`, q), find(`(\w+)`, strings.Join(find(`\bby \(([^)]*)\)`, q), ","))...)
-	return len(series) > 0 && !slices.ContainsFunc(asked, func(label string) bool { return !slices.Contains(has, label) })
+	series := findCaptures(`(?m)^(`+names[0]+`\b.*)`, exported)
+	exportedLabels := append(findCaptures(`(\w+)="`, strings.Join(series, "")), "job", "instance") // the scraper adds these
+	matcherLabels := findCaptures(`(\w+)=~?\\"`, q)
+	groupingLabels := findCaptures(`(\w+)`, strings.Join(findCaptures(`\bby \(([^)]*)\)`, q), ","))
+	queriedLabels := append(matcherLabels, groupingLabels...)
+	isUnknown := func(label string) bool { return !slices.Contains(exportedLabels, label) }
+	return len(series) > 0 && !slices.ContainsFunc(queriedLabels, isUnknown)
 }
 
 // An operator must be able to distinguish a healthy deployment from one that Prometheus does not scrape.
@@ -70,7 +74,7 @@ func TestDashboardDoesNotShowMissingMetricsAsHealthy(t *testing.T) {
 			}
 		}
 	}
-	if err := json.Unmarshal([]byte(readFile(t, "dashboard.json")), &dashboard); err != nil {
+	if err := json.Unmarshal([]byte(mustReadFile(t, "dashboard.json")), &dashboard); err != nil {
 		t.Fatal(err)
 	}
 	statPanels := 0

@@ -60,10 +60,10 @@ func WithNames(f func(lock string) string) Option { return func(m *Metrics) { m.
 // Metrics is a [prometheus.Collector] for lock and node metrics. Register it once. It can observe multiple Lockers.
 type Metrics struct {
 	names func(string) string
-	known sync.Map // labels that names has made
+	known sync.Map // the lock label values whose series have been initialized
 
 	mu      sync.Mutex
-	lockers map[string]int // how many have a node
+	lockers map[string]int // the number of Lockers that use each node
 
 	acquired   *prometheus.HistogramVec
 	waiting    *prometheus.GaugeVec
@@ -115,7 +115,7 @@ func New(opts ...Option) *Metrics {
 	return m
 }
 
-// begin makes the series of a lock's label, so that the first of a kind is a rise.
+// begin initializes the series for a lock label value to 0, so that the first event shows as an increase.
 func (m *Metrics) begin(lock ...string) {
 	for _, outcome := range outcomes {
 		m.acquired.WithLabelValues(append([]string{outcome}, lock...)...)
@@ -129,7 +129,7 @@ func (m *Metrics) begin(lock ...string) {
 	m.forgotten.WithLabelValues(lock...)
 }
 
-// valid is text as a label takes it: any other makes the client library panic.
+// valid replaces invalid UTF-8, which makes the Prometheus client panic if it appears in a label.
 func valid(text string) string { return strings.ToValidUTF8(text, "\uFFFD") }
 
 func (m *Metrics) collectors() []prometheus.Collector {
@@ -164,7 +164,7 @@ func (m *Metrics) Observe(_ context.Context, e redlock.Event) {
 	}
 }
 
-// observeLock counts an event of a lock, or of a call that takes one.
+// observeLock updates the metrics for a lock or acquisition event.
 func (m *Metrics) observeLock(e redlock.Event) {
 	var lock []string
 	if m.names != nil {
@@ -195,13 +195,13 @@ func (m *Metrics) observeLock(e redlock.Event) {
 	}
 }
 
-// over counts the end of a lock: each has one.
+// over records that a lock was released, lost or detached. Exactly one of these events occurs for each lock.
 func (m *Metrics) over(e redlock.Event, lock []string) {
 	m.held.WithLabelValues(lock...).Dec()
 	m.holds.WithLabelValues(lock...).Observe(e.Held.Seconds())
 }
 
-// outcomeOverloaded is not among the outcomes below, because no renewal has it.
+// outcomeOverloaded is not among the outcomes below, because it does not apply to renewals.
 const outcomeOverloaded = "overloaded"
 
 var outcomes = []string{"ok", "held", "no_quorum", "lost", "other"}

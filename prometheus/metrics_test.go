@@ -15,24 +15,47 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// observed has been told of every kind of event.
-func observed(opts ...redlockprometheus.Option) *redlockprometheus.Metrics {
+// metricsWithSampleEvents returns a collector that has observed a fixed list of node events and events of lock
+// "order/42".
+func metricsWithSampleEvents(opts ...redlockprometheus.Option) *redlockprometheus.Metrics {
 	m := redlockprometheus.New(opts...)
 	for _, e := range []redlock.Event{
-		{Kind: redlock.NodeAdded, Node: "a"}, {Kind: redlock.NodeAdded, Node: "b"}, {Kind: redlock.NodeAdded, Node: "c"},
-		{Kind: redlock.NodeAdded, Node: "a"}, {Kind: redlock.NodeRemoved, Node: "a"}, // by another Locker
-		{Kind: redlock.NodeDown, Node: "a"}, {Kind: redlock.NodeQuarantined, Node: "b"}, {Kind: redlock.NodeRemoved, Node: "c"},
-		{Kind: redlock.NodeSettled, Node: "b"}, {Kind: redlock.NodeSettled, Node: "b", Err: errors.New("clocks")}, {Kind: redlock.NodeUp, Node: "b"},
-		{Kind: redlock.NodeMayEvict, Node: "b"}, {Kind: redlock.ReleaseAbandoned, Node: "a"},
-		{Kind: redlock.NodeDown, Node: "c"}, // told late
-		{Kind: redlock.AcquireStarted}, {Kind: redlock.TokenWrittenBack},
-		{Kind: redlock.WaitStarted}, {Kind: redlock.WaitStarted}, {Kind: redlock.WaitEnded},
-		{Kind: redlock.AcquireEnded, Duration: time.Second}, {Kind: redlock.AcquireEnded}, {Kind: redlock.AcquireEnded}, {Kind: redlock.AcquireEnded},
-		{Kind: redlock.AcquireEnded, Err: redlock.ErrHeld}, {Kind: redlock.AcquireEnded, Err: errors.Join(context.Canceled, redlock.ErrNoQuorum)},
-		{Kind: redlock.OverloadStarted}, {Kind: redlock.OverloadStarted}, {Kind: redlock.OverloadEnded},
+		{Kind: redlock.NodeAdded, Node: "a"},
+		{Kind: redlock.NodeAdded, Node: "b"},
+		{Kind: redlock.NodeAdded, Node: "c"},
+		{Kind: redlock.NodeAdded, Node: "a"},
+		{Kind: redlock.NodeRemoved, Node: "a"}, // A second Locker adds and removes node a.
+		{Kind: redlock.NodeDown, Node: "a"},
+		{Kind: redlock.NodeQuarantined, Node: "b"},
+		{Kind: redlock.NodeRemoved, Node: "c"},
+		{Kind: redlock.NodeSettled, Node: "b"},
+		{Kind: redlock.NodeSettled, Node: "b", Err: errors.New("clocks")},
+		{Kind: redlock.NodeUp, Node: "b"},
+		{Kind: redlock.NodeMayEvict, Node: "b"},
+		{Kind: redlock.ReleaseAbandoned, Node: "a"},
+		{Kind: redlock.NodeDown, Node: "c"}, // a late event for a removed node
+		{Kind: redlock.AcquireStarted},
+		{Kind: redlock.TokenWrittenBack},
+		{Kind: redlock.WaitStarted},
+		{Kind: redlock.WaitStarted},
+		{Kind: redlock.WaitEnded},
+		{Kind: redlock.AcquireEnded, Duration: time.Second},
+		{Kind: redlock.AcquireEnded},
+		{Kind: redlock.AcquireEnded},
+		{Kind: redlock.AcquireEnded},
+		{Kind: redlock.AcquireEnded, Err: redlock.ErrHeld},
+		{Kind: redlock.AcquireEnded, Err: errors.Join(context.Canceled, redlock.ErrNoQuorum)},
+		{Kind: redlock.OverloadStarted},
+		{Kind: redlock.OverloadStarted},
+		{Kind: redlock.OverloadEnded},
 		{Kind: redlock.AcquireEnded, Err: errors.Join(redlock.ErrNoQuorum, redlock.ErrOverloaded)},
-		{Kind: redlock.RenewEnded}, {Kind: redlock.RenewEnded, Err: redlock.ErrLost}, {Kind: redlock.RenewEnded, Err: redlock.ErrClosed},
-		{Kind: redlock.LockForgotten}, {Kind: redlock.LockLost, Held: 2 * time.Second}, {Kind: redlock.LockDetached}, {Kind: redlock.ReleaseEnded},
+		{Kind: redlock.RenewEnded},
+		{Kind: redlock.RenewEnded, Err: redlock.ErrLost},
+		{Kind: redlock.RenewEnded, Err: redlock.ErrClosed},
+		{Kind: redlock.LockForgotten},
+		{Kind: redlock.LockLost, Held: 2 * time.Second},
+		{Kind: redlock.LockDetached},
+		{Kind: redlock.ReleaseEnded},
 	} {
 		e.Name = "order/42"
 		m.Observe(context.Background(), e)
@@ -40,8 +63,8 @@ func observed(opts ...redlockprometheus.Option) *redlockprometheus.Metrics {
 	return m
 }
 
-// exports wants these metrics, or all, to be as a file in testdata has them.
-func exports(t *testing.T, m *redlockprometheus.Metrics, file string, names ...string) {
+// assertMatchesGoldenFile compares the named metrics, or all metrics if none are named, with a file in testdata.
+func assertMatchesGoldenFile(t *testing.T, m *redlockprometheus.Metrics, file string, names ...string) {
 	t.Helper()
 	want, err := os.ReadFile("testdata/" + file)
 	if err := errors.Join(err, testutil.CollectAndCompare(m, strings.NewReader(string(want)), names...)); err != nil {
@@ -49,18 +72,19 @@ func exports(t *testing.T, m *redlockprometheus.Metrics, file string, names ...s
 	}
 }
 
-func TestObserve(t *testing.T) { exports(t, observed(), "observed.txt") }
+// A fixed list of lock and node events produces the expected value for every metric.
+func TestObserve(t *testing.T) { assertMatchesGoldenFile(t, metricsWithSampleEvents(), "observed.txt") }
 
-// With names there is a label more, on the metrics of locks only. It begins at 0, and is valid
-// whatever the name.
+// WithNames adds a "lock" label to lock metrics, but not to node metrics. The series of a new label value start at 0,
+// and invalid UTF-8 in labels is replaced.
 func TestNames(t *testing.T) {
-	m := observed(redlockprometheus.WithNames(func(lock string) string { return strings.Split(lock, "/")[0] }))
+	m := metricsWithSampleEvents(redlockprometheus.WithNames(func(lock string) string { return strings.Split(lock, "/")[0] }))
 	m.Observe(t.Context(), redlock.Event{Kind: redlock.AcquireStarted, Name: "caf\xe9/1"})
 	m.Observe(t.Context(), redlock.Event{Kind: redlock.NodeAdded, Node: "\xe9"})
-	exports(t, m, "names.txt", "redlock_locks_held", "redlock_locks_lost_total", "redlock_node_up")
+	assertMatchesGoldenFile(t, m, "names.txt", "redlock_locks_held", "redlock_locks_lost_total", "redlock_node_up")
 }
 
-// A Locker tells it what it needs, and leaves nothing behind.
+// The gauges reflect a real Locker's lock and nodes. After Close, no lock is held and the node gauges are removed.
 func TestLocker(t *testing.T) {
 	m := redlockprometheus.New()
 	locker, err := redlock.Open(redlocktest.New(t, 3).URLs(),
@@ -75,7 +99,7 @@ func TestLocker(t *testing.T) {
 	if _, err := locker.Lock(t.Context(), "order/42"); err != nil {
 		t.Fatal(err)
 	}
-	exports(t, m, "held.txt", "redlock_locks_held", "redlock_node_up")
+	assertMatchesGoldenFile(t, m, "held.txt", "redlock_locks_held", "redlock_node_up")
 	locker.Close()
-	exports(t, m, "closed.txt", "redlock_locks_held", "redlock_node_up")
+	assertMatchesGoldenFile(t, m, "closed.txt", "redlock_locks_held", "redlock_node_up")
 }

@@ -10,7 +10,7 @@ var nodeEvents = map[redlock.EventKind]string{
 
 const settledByClock = "settled_by_clock"
 
-// observeNode keeps redlock_node_up for as long as some Locker has the node.
+// observeNode updates the metrics for a node event. redlock_node_up is exported as long as any Locker uses the node.
 func (m *Metrics) observeNode(name string, e redlock.Event) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -24,7 +24,7 @@ func (m *Metrics) observeNode(name string, e redlock.Event) {
 			m.nodeEvents.WithLabelValues(name, what)
 		}
 		m.nodeEvents.WithLabelValues(name, settledByClock)
-	case m.lockers[name] == 0: // told late, by a Locker that was closed
+	case m.lockers[name] == 0: // A late event from a closed Locker must not recreate the gauge.
 	case e.Kind == redlock.NodeRemoved:
 		m.lockers[name]--
 		if m.lockers[name] == 0 {

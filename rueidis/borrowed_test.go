@@ -11,16 +11,16 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// A closed client gives no new connection, so an idle Locker must keep the one that it has.
+// A closed client cannot open new connections, so an idle Locker must keep its existing connection.
 func TestLockerOutlivesItsClosedClient(t *testing.T) {
 	t.Parallel()
-	lender := theirs(t, option(nil, redlocktest.New(t, 1).Node(0).Addr()))
-	locker, err := FromClients([]rueidis.Client{lender}, redlock.WithoutRestartGuard(), redlock.WithNodeTimeout(time.Second))
+	appClient := newAppClient(t, clientOption(nil, redlocktest.New(t, 1).Node(0).Addr()))
+	locker, err := FromClients([]rueidis.Client{appClient}, redlock.WithoutRestartGuard(), redlock.WithNodeTimeout(time.Second))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer locker.Close()
-	lender.Close()
+	appClient.Close()
 	time.Sleep(3500 * time.Millisecond) // A Locker looks for closed clients once a second.
 	doNothing := func(context.Context, *redlock.Lock) error { return nil }
 	if err := locker.TryDo(t.Context(), "x", doNothing); err != nil {

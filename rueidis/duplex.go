@@ -12,24 +12,24 @@ import (
 
 // duplexConn is a node.DuplexConn: a client of rueidis that has one connection.
 //
-// The library writes the pipelines of concurrent calls of DoMulti whole, in the order in which they enter its queue, and
-// gives each call its own results. It does not say when a pipeline has entered. But one that the writeWatcher has seen
-// on the socket must have, and the next Exchange begins only then.
+// The client library writes the pipelines of concurrent DoMulti calls without interleaving, in the order in which they
+// enter its queue, and gives each call its own results. It does not report when a pipeline has been queued, so the next
+// Exchange starts only after the writeWatcher has seen the pipeline on the socket.
 //
-// DoMulti gets no deadline. That could not be postponed, and a pipeline that has missed it would stay in the queue of a
-// connection that goes on. Instead a timer discards the setup, which ends all pipelines and closes the socket.
+// DoMulti is called without a deadline. A deadline could not be extended, and a timed-out pipeline would stay queued on
+// a connection that remains open. Instead, a timer discards the setup, which fails all pipelines and closes the socket.
 //
-// A context that can be cancelled but has no deadline also makes the library write and read in goroutines of its own from
-// the start. Otherwise it would not write a second pipeline until the first is answered, and Unlock would wait for that:
-// on a server that hangs, for a whole time-out. The library cannot leave its synchronous mode in the middle of a read.
+// A cancellable context without a deadline also makes the library use background goroutines for I/O from the start.
+// In synchronous mode, which it cannot leave during a read, it would not write a second pipeline until the first was
+// answered. Unlock waits for that write, so an unresponsive server would delay it by a full timeout.
 type duplexConn struct {
 	owner *client
-	// setup has made the connection. It is nil until the connection is used.
+	// setup owns the underlying connection. It is nil until the first use.
 	setup *setup
 
 	// mu guards the fields below, and the timers of inFlight.
 	mu sync.Mutex
-	// inFlight has an element for each Exchange that is under way, the oldest first.
+	// inFlight has an element for each Exchange in progress, oldest first.
 	inFlight []*timeLimit
 	// failure is the first error of the connection. Nothing is sent after it.
 	failure error
@@ -106,7 +106,7 @@ func (c *duplexConn) beginPipeline(ctx context.Context) (*timeLimit, error) {
 	return limit, nil
 }
 
-// endPipeline starts the time of the next pipeline. If this one has failed, it returns the connection's first error.
+// endPipeline starts the timer of the next pipeline. If this pipeline failed, it returns the connection's first error.
 func (c *duplexConn) endPipeline(limit *timeLimit, connErr error) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -137,7 +137,7 @@ func (c *duplexConn) startOldestTimerLocked() {
 	})
 }
 
-// failLocked ends the connection and all its pipelines, unless that has happened before.
+// failLocked closes the connection and fails all of its pipelines. Only the first call has an effect.
 func (c *duplexConn) failLocked(reason error) {
 	if c.failure != nil {
 		return
@@ -148,7 +148,8 @@ func (c *duplexConn) failLocked(reason error) {
 	}
 }
 
-// Linger says whether the connection is to end in the orderly way. The node asks for that while it carries releases.
+// Linger sets whether the connection is closed gracefully instead of being reset. The node enables it while releases
+// are in flight.
 func (c *duplexConn) Linger(lingers bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -9,43 +9,42 @@ import (
 
 	"github.com/redis/rueidis"
 
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// A lock is had, waited for and kept while a minority of the nodes is down. The module valkey has the same New.
+// Acquiring, waiting and renewing work while one of three nodes is down. New rejects duplicate nodes and a ClientOption
+// with two masters. This test is not copied to the valkey module, which has the same New.
 func TestLocker(t *testing.T) {
-	is := func(err, want error) {
-		t.Helper()
-		if !errors.Is(err, want) {
-			t.Fatalf("got %v, want %v", err, want)
-		}
-	}
 	fleet, ctx := redlocktest.New(t, 3), t.Context()
-	a, b, c := option(nil, fleet.Node(0).Addr()), option(nil, fleet.Node(1).Addr()), option(nil, fleet.Node(2).Addr())
+	a := clientOption(nil, fleet.Node(0).Addr())
+	b := clientOption(nil, fleet.Node(1).Addr())
+	c := clientOption(nil, fleet.Node(2).Addr())
 	locker, err := New([]rueidis.ClientOption{a, b, c}, redlock.WithTTL(3*time.Second), redlock.WithNodeTimeout(time.Second))
-	is(err, nil)
+	require.NoError(t, err)
 	defer locker.Close()
-	is(locker.Bootstrap(ctx), nil)
+	require.NoError(t, locker.Bootstrap(ctx))
 	fleet.Node(0).Kill()
-	k, err := locker.Lock(ctx, "x")
-	is(err, nil)
+	lock, err := locker.Lock(ctx, "x")
+	require.NoError(t, err)
 	_, err = locker.TryLock(ctx, "x")
-	is(err, redlock.ErrHeld)
-	had := make(chan error, 1)
-	go func() { had <- locker.Do(ctx, "x", func(context.Context, *redlock.Lock) error { return nil }) }()
-	for until := k.Until(); !k.Until().After(until); time.Sleep(10 * time.Millisecond) { // until it is renewed
-		is(k.Err(), nil)
+	require.ErrorIs(t, err, redlock.ErrHeld)
+	waiterResult := make(chan error, 1)
+	go func() { waiterResult <- locker.Do(ctx, "x", func(context.Context, *redlock.Lock) error { return nil }) }()
+	// Wait for a renewal, which advances Until.
+	for until := lock.Until(); !lock.Until().After(until); time.Sleep(10 * time.Millisecond) {
+		require.NoError(t, lock.Err())
 	}
-	is(errors.Join(k.Unlock(ctx), <-had), nil)
+	require.NoError(t, errors.Join(lock.Unlock(ctx), <-waiterResult))
 
 	_, err = New([]rueidis.ClientOption{b, b, c})
-	is(err, redlock.ErrDuplicateNode)
-	two := option(nil, fleet.Node(1).Addr(), fleet.Node(2).Addr())
-	_, err = New([]rueidis.ClientOption{two})
-	_, later := redlock.NewClients([]node.Client{Client(two)})
-	for _, err := range []error{err, later} {
+	require.ErrorIs(t, err, redlock.ErrDuplicateNode)
+	twoMasters := clientOption(nil, fleet.Node(1).Addr(), fleet.Node(2).Addr())
+	_, err = New([]rueidis.ClientOption{twoMasters})
+	_, newClientsErr := redlock.NewClients([]node.Client{Client(twoMasters)})
+	for _, err := range []error{err, newClientsErr} {
 		if !errors.Is(err, redlock.ErrConfig) || !strings.Contains(err.Error(), "a separate ClientOption with one InitAddress for each master") {
 			t.Errorf("two masters in one option: %v", err)
 		}

@@ -6,7 +6,7 @@ import (
 	"github.com/redis/rueidis"
 )
 
-// dedicatedOption returns the program's option without the features that break the promise of a node.Conn: one
+// dedicatedOption returns the application's option without the features that violate the node.Conn contract: one
 // ordered connection to one server, on which nothing is sent twice.
 func dedicatedOption(o rueidis.ClientOption) rueidis.ClientOption {
 	o.ShuffleInit = false // The client orders the Sentinels itself.

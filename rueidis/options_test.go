@@ -9,6 +9,7 @@ import (
 	"github.com/redis/rueidis"
 )
 
+// The caller may reuse the memory behind a ClientOption's strings and slices, so the client must not retain it.
 func TestClientKeepsNoStringOrSliceOfItsCaller(t *testing.T) {
 	buffer := []byte("original")
 	text := unsafe.String(&buffer[0], len(buffer))
@@ -25,7 +26,7 @@ func TestClientKeepsNoStringOrSliceOfItsCaller(t *testing.T) {
 	list[0] = "recycled"
 	for _, c := range []*client{direct, behindSentinel} {
 		if kept := fmt.Sprintf("%+v %+v", c.option, c.target); strings.Contains(kept, "recycled") {
-			t.Errorf("the client has %s", kept)
+			t.Errorf("the client retained the caller's memory: %s", kept)
 		}
 	}
 }

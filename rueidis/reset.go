@@ -5,11 +5,11 @@ import (
 	"sync/atomic"
 )
 
-// resettingConn ends with a reset if a request is unanswered. After an orderly close the kernel would go on sending that
-// request for minutes, and a call that has failed could still take its lock.
+// resettingConn closes with a TCP reset if a request is unanswered. After a graceful close, the kernel could keep
+// retransmitting the request for minutes, and a call that has already failed could still acquire its lock.
 type resettingConn struct {
 	*replyLimitConn
-	// lingers is set if the kernel must deliver what was written, because that is a release.
+	// lingers is set if the written data includes a release, which the kernel must still deliver.
 	lingers *atomic.Bool
 }
 
@@ -20,8 +20,8 @@ func (c resettingConn) Close() error {
 	return c.Conn.Close()
 }
 
-// resetOnClose makes Close discard what a connection has not delivered. It looks through TLS, and through other wrappers
-// that have the method NetConn.
+// resetOnClose makes Close discard what a connection has not delivered. It looks through TLS, and through other
+// wrappers that have the method NetConn.
 func resetOnClose(conn net.Conn) {
 	switch conn := conn.(type) {
 	case interface{ SetLinger(seconds int) error }:

@@ -10,7 +10,7 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// storeResults translates the answers to a pipeline, and returns the error of the connection.
+// storeResults converts a pipeline's replies to results, and returns the connection error, if any.
 func storeResults(answers []rueidis.RedisResult, results []node.Result) (connErr error) {
 	for i, answer := range answers {
 		value, err := answer.ToAny()
@@ -22,10 +22,10 @@ func storeResults(answers []rueidis.RedisResult, results []node.Result) (connErr
 	return connErr
 }
 
-// isConnError reports whether a translated error stands for a missing answer.
+// isConnError reports whether a translated error means that no reply was received.
 func isConnError(err error) bool { return err != nil && !errors.As(err, new(node.ServerError)) }
 
-// plain translates the errors within a list. A map of RESP3 becomes a list, as in RESP2.
+// plain translates the errors within a list, and flattens a RESP3 map to a list, as in RESP2.
 func plain(value any) any {
 	if pairs, ok := value.(map[string]any); ok {
 		var list []any
@@ -46,8 +46,8 @@ func plain(value any) any {
 	return value
 }
 
-// errorCodes are the words other than ERR with which a server's errors begin. Capital letters are no sign of a code:
-// "ERR DB index is out of range" has them too.
+// errorCodes lists the server's error prefixes other than ERR. An uppercase first word is not necessarily a code, as
+// "ERR DB index is out of range" shows once its prefix has been stripped.
 var errorCodes = []string{
 	"ASK", "BUSY", "CLUSTERDOWN", "CROSSSLOT", "DENIED", "EXECABORT", "LOADING", "MASTERDOWN", "MISCONF", "MOVED",
 	"NOAUTH", "NOPERM", "NOPROTO", "NOREPLICAS", "NOSCRIPT", "OOM", "READONLY", "REDIRECT", "TRYAGAIN", "UNBLOCKED",
@@ -69,7 +69,7 @@ func translate(err error) error {
 	if !slices.Contains(errorCodes, firstWord) {
 		text = "ERR " + text
 	}
-	// A program that calls or wraps a Client gets its errors before a node has removed the password.
+	// Redact here, because an application that calls or wraps a Client sees its errors before the node redacts them.
 	return node.WithoutPassword(serverError(text))
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/redis/rueidis"
 
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/node"
 )
 
@@ -28,10 +29,10 @@ func countDials(o *rueidis.ClientOption, addr string) *atomic.Int32 {
 	return dials
 }
 
-// tell sends a command to a Sentinel, and returns the reply as text.
-func tell(t *testing.T, sentinel string, words ...string) string {
+// mustSendCommand sends a command to a Sentinel, and returns the reply as text.
+func mustSendCommand(t *testing.T, sentinel string, words ...string) string {
 	t.Helper()
-	c := theirs(t, option(nil, sentinel))
+	c := newAppClient(t, clientOption(nil, sentinel))
 	reply, err := c.Do(t.Context(), c.B().Arbitrary(words...).Build()).ToAny()
 	if err != nil {
 		t.Fatal(err)
@@ -39,17 +40,18 @@ func tell(t *testing.T, sentinel string, words ...string) string {
 	return fmt.Sprint(reply)
 }
 
-// announce tells a Sentinel of a peer, and of the master that the peer knows. A higher epoch makes that a failover.
-func announce(t *testing.T, sentinel, peer, master string, epoch int) {
+// publishHello sends a Sentinel the hello message of a peer Sentinel that monitors master. If the configuration epoch
+// is higher than the Sentinel's own, the Sentinel switches to that master.
+func publishHello(t *testing.T, sentinel, peer, master string, epoch int) {
 	t.Helper()
 	hello := fmt.Sprintf("%s,%s,%d,main,%s,%d", peer, strings.Repeat("a", 40), epoch, master, epoch)
-	tell(t, sentinel, "PUBLISH", "__sentinel__:hello", strings.ReplaceAll(hello, ":", ","))
+	mustSendCommand(t, sentinel, "PUBLISH", "__sentinel__:hello", strings.ReplaceAll(hello, ":", ","))
 }
 
-func awaitSubscribers(t *testing.T, sentinel string, want int) {
+func waitForSubscribers(t *testing.T, sentinel string, want int) {
 	t.Helper()
-	eventually(t, func() error {
-		if got := strings.Count(tell(t, sentinel, "CLIENT", "LIST"), "flags=P"); got < want {
+	require.EventuallyNoError(t, hangTimeout, func() error {
+		if got := strings.Count(mustSendCommand(t, sentinel, "CLIENT", "LIST"), "flags=P"); got < want {
 			return fmt.Errorf("the Sentinel has %d subscribers, want %d", got, want)
 		}
 		return nil
@@ -62,7 +64,7 @@ func openConn(t *testing.T, client node.Client) (send func() error) {
 	conn := client.Connect()
 	t.Cleanup(func() { conn.Close(true) })
 	send = func() error {
-		ctx, cancel := context.WithTimeout(t.Context(), ample)
+		ctx, cancel := context.WithTimeout(t.Context(), hangTimeout)
 		defer cancel()
 		return conn.Do(ctx, [][]any{{"PING"}}, make([]node.Result, 1))
 	}
@@ -72,7 +74,9 @@ func openConn(t *testing.T, client node.Client) (send func() error) {
 	return send
 }
 
-func TestFailoverEndsConnectionsAndSparesTheSentinels(t *testing.T) {
+// A failover closes the request connection and the subscription to the old master, without flooding the Sentinel with
+// new connections.
+func TestFailoverClosesConnectionsWithoutFloodingSentinels(t *testing.T) {
 	t.Parallel()
 	o := startSentinel(t, startServer(t))
 	sentinel := o.InitAddress[0]
@@ -83,17 +87,17 @@ func TestFailoverEndsConnectionsAndSparesTheSentinels(t *testing.T) {
 	newMaster := startServer(t)
 	peer := startSentinel(t, newMaster).InitAddress[0]
 
-	ctx, cancel := context.WithTimeout(t.Context(), ample)
+	ctx, cancel := context.WithTimeout(t.Context(), hangTimeout)
 	defer cancel()
 	events := make(chan error, 2)
-	go func() { events <- client.Subscribe(ctx, "news", ample, func() { events <- nil }, nil) }()
+	go func() { events <- client.Subscribe(ctx, "news", hangTimeout, func() { events <- nil }, nil) }()
 	if err := <-events; err != nil {
 		t.Fatal(err)
 	}
-	awaitSubscribers(t, sentinel, 2)
+	waitForSubscribers(t, sentinel, 2)
 
 	dials.Store(0)
-	announce(t, sentinel, peer, newMaster.Addr(), 1)
+	publishHello(t, sentinel, peer, newMaster.Addr(), 1) // The higher epoch, 1, simulates a failover.
 	time.Sleep(300 * time.Millisecond)
 	if got := dials.Load(); got > 10 {
 		t.Fatalf("the Sentinel got %d connections", got)
@@ -101,7 +105,7 @@ func TestFailoverEndsConnectionsAndSparesTheSentinels(t *testing.T) {
 	if err := <-events; ctx.Err() != nil {
 		t.Errorf("the subscription has stayed with the old master: %v", err)
 	}
-	eventually(t, func() error {
+	require.EventuallyNoError(t, hangTimeout, func() error {
 		if send() == nil {
 			return errors.New("requests still go to the old master")
 		}
@@ -109,28 +113,30 @@ func TestFailoverEndsConnectionsAndSparesTheSentinels(t *testing.T) {
 	})
 }
 
-// The library turns to a Sentinel that it has only heard of. That dial must not be taken for one of a new master.
+// After losing its Sentinel connection, the client library dials a discovered Sentinel that is not in InitAddress. The
+// adapter must not mistake that for a dial to a new master, so the existing connection keeps working.
 func TestConnectionOutlastsAChangeOfSentinel(t *testing.T) {
 	t.Parallel()
 	master := startServer(t)
 	o := startSentinel(t, master)
 	listed := o.InitAddress[0]
 	unlisted := startSentinel(t, master).InitAddress[0]
-	announce(t, listed, unlisted, master.Addr(), 0)
+	publishHello(t, listed, unlisted, master.Addr(), 0) // With an unchanged epoch, 0, this only introduces the peer.
 	client := Client(o)
 	defer client.Close()
 	send := openConn(t, client)
-	awaitSubscribers(t, listed, 1)
+	waitForSubscribers(t, listed, 1)
 
-	tell(t, listed, "CLIENT", "KILL", "TYPE", "pubsub")
-	awaitSubscribers(t, unlisted, 1)
+	mustSendCommand(t, listed, "CLIENT", "KILL", "TYPE", "pubsub")
+	waitForSubscribers(t, unlisted, 1)
 	if err := send(); err != nil {
 		t.Error(err)
 	}
 }
 
-// The Sentinel still names the old master, as after the command FAILOVER. So the library dials no other server.
-func TestSearchThatFindsNoMasterSparesTheSentinels(t *testing.T) {
+// The Sentinel still reports a demoted master, as it does after the FAILOVER command. The client library therefore
+// keeps searching without dialing another server. The search must not flood the Sentinel with connections.
+func TestFailedMasterSearchDoesNotFloodSentinels(t *testing.T) {
 	t.Parallel()
 	master := startServer(t)
 	o := startSentinel(t, master)
@@ -139,14 +145,14 @@ func TestSearchThatFindsNoMasterSparesTheSentinels(t *testing.T) {
 	client := Client(o)
 	defer client.Close()
 	openConn(t, client)
-	awaitSubscribers(t, sentinel, 1)
+	waitForSubscribers(t, sentinel, 1)
 	host, port, _ := net.SplitHostPort(startServer(t).Addr())
 	if err := master.Client().Do(t.Context(), "REPLICAOF", host, port).Err(); err != nil {
 		t.Fatal(err)
 	}
 
 	dials.Store(0)
-	tell(t, sentinel, "CLIENT", "KILL", "TYPE", "pubsub")
+	mustSendCommand(t, sentinel, "CLIENT", "KILL", "TYPE", "pubsub")
 	time.Sleep(500 * time.Millisecond)
 	if got := dials.Load(); got > 10 {
 		t.Errorf("the Sentinel got %d connections", got)

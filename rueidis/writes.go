@@ -9,10 +9,10 @@ import (
 	"github.com/redis/rueidis"
 )
 
-// writeWatcher tells when the library has written a pipeline, by looking for its encoding in the writes to the socket.
+// writeWatcher detects when the client library has written a pipeline, by searching socket writes for its encoding.
 //
-// To count writes or bytes would not do. A large pipeline takes several writes, and the library puts commands of its own
-// between pipelines, in the same write too: AUTH when the credentials are due, and ROLE after news from a Sentinel.
+// Counting writes or bytes would not work. A large pipeline takes several writes, and the library inserts its own
+// commands between pipelines, even within one write: AUTH to refresh credentials, and ROLE after a Sentinel event.
 type writeWatcher struct {
 	mu sync.Mutex
 	// awaited is the pipeline that is not completely written yet, or nil. A node.DuplexConn has at most one.
@@ -28,8 +28,8 @@ type awaitedPipeline struct {
 	reportOnce sync.Once
 }
 
-// watch calls onWritten when the batch has been written. Once stop has returned, that call is over or will never come.
-// The library writes in a goroutine of its own, which may still be in Write when the results are there.
+// watch calls onWritten when the batch has been written. After stop returns, onWritten is not running and will not be
+// called. This matters because the library's writer goroutine may still be in Write when the results arrive.
 func (w *writeWatcher) watch(batch []rueidis.Completed, onWritten func()) (stop func()) {
 	pipeline := &awaitedPipeline{encoding: encode(batch), onWritten: onWritten}
 	w.mu.Lock()
@@ -54,14 +54,14 @@ func (w *writeWatcher) completedBy(data []byte) *awaitedPipeline {
 	return pipeline
 }
 
-// watchedConn shows its writes to a writeWatcher.
+// watchedConn reports its writes to a writeWatcher.
 type watchedConn struct {
 	net.Conn
 	watcher *writeWatcher
 }
 
 func (c watchedConn) Write(data []byte) (int, error) {
-	// This comes first. After the write the pipeline may have been answered, and an equal one be awaited.
+	// Match before writing. Afterwards, the pipeline may already have been answered and replaced by an identical one.
 	completed := c.watcher.completedBy(data)
 	n, err := c.Conn.Write(data)
 	if completed != nil && err == nil {

@@ -8,15 +8,16 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// sink is a connection whose writes all end with err.
-type sink struct {
+// discardConn discards all writes, and returns err from each.
+type discardConn struct {
 	net.Conn
 	err error
 }
 
-func (s sink) Write(data []byte) (int, error) { return len(data), s.err }
+func (s discardConn) Write(data []byte) (int, error) { return len(data), s.err }
 
-// The library's own commands may come before a pipeline and after it, and a write may end anywhere.
+// The watcher reports a pipeline exactly when its last byte has been written, however the stream is split into writes
+// and even if the client library's own commands surround it. A failed write is not reported.
 func TestPipelineIsReportedWithItsLastByte(t *testing.T) {
 	const (
 		before   = "*2\r\n$4\r\nAUTH\r\n$6\r\nsecret\r\n"
@@ -24,10 +25,10 @@ func TestPipelineIsReportedWithItsLastByte(t *testing.T) {
 		after    = "*1\r\n$4\r\nROLE\r\n"
 		stream   = before + pipeline + after
 	)
-	builder := theirs(t, option(nil, redlocktest.New(t, 1).Node(0).Addr()))
+	builder := newAppClient(t, clientOption(nil, redlocktest.New(t, 1).Node(0).Addr()))
 	batch := buildBatch(builder, [][]any{{"GET", "k"}, {"SET", "", 1234567890}})
 	for writeSize := 1; writeSize <= len(stream); writeSize++ {
-		conn := watchedConn{Conn: sink{}, watcher: new(writeWatcher)}
+		conn := watchedConn{Conn: discardConn{}, watcher: new(writeWatcher)}
 		reported := false
 		conn.watcher.watch(batch, func() { reported = true })
 		for start := 0; start < len(stream); start += writeSize {
@@ -39,7 +40,7 @@ func TestPipelineIsReportedWithItsLastByte(t *testing.T) {
 		}
 	}
 
-	broken := watchedConn{Conn: sink{err: io.ErrClosedPipe}, watcher: new(writeWatcher)}
-	broken.watcher.watch(batch, func() { t.Error("a write that has failed is reported") })
+	broken := watchedConn{Conn: discardConn{err: io.ErrClosedPipe}, watcher: new(writeWatcher)}
+	broken.watcher.watch(batch, func() { t.Error("a failed write was reported as complete") })
 	_, _ = broken.Write([]byte(stream))
 }

@@ -48,8 +48,8 @@ func FromClients(masters []valkey.Client, opts ...redlock.Option) (*redlock.Lock
 	return redlock.NewClients(clients, opts...)
 }
 
-// borrowed is a client of the program. Its shared connections will not do: requests overtake
-// each other there, and a broken one is made again unseen. A dedicated one stays broken.
+// borrowed adapts a client that the application owns. It uses dedicated connections, which stay broken after a failure.
+// The client's shared connections are unsuitable, because they can reorder requests and reconnect silently.
 type borrowed struct {
 	theirs valkey.Client
 	target node.Target
@@ -63,15 +63,15 @@ func borrow(c valkey.Client, number int) borrowed {
 }
 
 func (b borrowed) Target() node.Target { return b.target }
-func (b borrowed) Closed() bool        { return false } // it does not tell; its next connection fails
+func (b borrowed) Closed() bool        { return false } // The client does not expose this; its next connection fails.
 func (b borrowed) Close()              {}
 func (b borrowed) Connect() node.Conn  { return &borrowedConn{lender: b} }
 
-// CarriesReceipts has the node check that each reply belongs to its request.
+// CarriesReceipts makes the node verify that each reply belongs to its request.
 func (borrowed) CarriesReceipts() {}
 
-// borrowedConn is a dedicated connection. It is no node.DuplexConn, because only its socket could show that a pipeline
-// has its place in the library's queue, and that the next one cannot overtake it.
+// borrowedConn is a dedicated connection. It does not implement node.DuplexConn: without access to the socket, it
+// cannot tell when a pipeline has entered the client library's queue and can no longer be overtaken.
 type borrowedConn struct {
 	lender borrowed
 	client valkey.CoreClient // nil until it is used
@@ -91,16 +91,16 @@ func (c *borrowedConn) Do(ctx context.Context, commands [][]any, results []node.
 	return storeResults(answers, results)
 }
 
-// Close does not wait: valkey-go asks a server that may hang whether it is done.
+// Close closes the connection in the background, because the client library waits for the server, which may hang.
 func (c *borrowedConn) Close(bool) {
 	if c.client != nil {
 		go c.client.Close()
 	}
 }
 
-// dedicate takes a connection. Dedicate has no context, and may wait for the pool or the server.
-// The connection is closed after its use, and never given back: a request may be under way. But one
-// that comes too late is unused. It goes to the pool, so that a slow login serves the next request.
+// dedicate obtains a connection in a goroutine, because Dedicate takes no context and may block on the pool or server.
+// A used connection is closed rather than returned to the pool, because a request may still be in flight. A connection
+// that arrives after ctx is cancelled is unused and is returned, so that the next request avoids a slow authentication.
 func (b borrowed) dedicate(ctx context.Context) (valkey.CoreClient, error) {
 	made := make(chan valkey.DedicatedClient)
 	go func() {
@@ -127,7 +127,7 @@ func (b borrowed) Subscribe(ctx context.Context, channel string, silent time.Dur
 	defer func() { go c.Close() }() // see borrowedConn.Close
 	ctx, end := context.WithCancel(ctx)
 	defer end()
-	go func() { // a second subscription is always answered, and needs no other permission
+	go func() { // Check liveness by subscribing again, which always gets a reply and needs no extra permission.
 		defer end()
 		for tick, answers := time.Tick(silent), true; answers; {
 			select {

@@ -62,24 +62,24 @@ func newClient(o valkey.ClientOption) *client {
 type client struct {
 	option valkey.ClientOption
 	target node.Target
-	// wrong is the mistake in the option, or nil.
+	// wrong is the validation error for option, or nil.
 	wrong error
-	// untilClosed ends when the client is closed.
+	// untilClosed is cancelled when the client is closed.
 	untilClosed  context.Context
 	signalClosed context.CancelFunc
-	// lateSetup is the setup that waits for the next request, or nil.
+	// lateSetup is a setup that outlasted its request and is kept for the next request, or nil.
 	lateSetup atomic.Pointer[setup]
 	// providerTurn holds a value while AuthCredentialsFn is being called.
 	providerTurn chan struct{}
-	// firstSentinel is the index in InitAddress of the Sentinel to ask first: the one that answered last, or the one
-	// after a failure. Every connection would otherwise spend its time on a first Sentinel that hangs.
+	// firstSentinel is the index in InitAddress of the Sentinel to try first: the last to respond or, after a failure,
+	// the next in the list. Otherwise an unresponsive first Sentinel would delay every connection.
 	firstSentinel atomic.Int32
 }
 
 func (c *client) Target() node.Target { return c.target }
-func (c *client) Closed() bool        { return false } // nobody else has it
+func (c *client) Closed() bool        { return false } // There is no application-owned client that could be closed.
 
-// CarriesReceipts has the node check that each reply belongs to its request.
+// CarriesReceipts makes the node verify that each reply belongs to its request.
 func (*client) CarriesReceipts() {}
 
 func (c *client) Close() {
@@ -96,7 +96,8 @@ func (c *client) checkUsable() error {
 
 func (c *client) Connect() node.Conn { return &duplexConn{owner: c} }
 
-// withActiveDeadline returns a context that ends at the deadline of ctx. The context of the node does not end by itself.
+// withActiveDeadline returns a context that is cancelled at the deadline of ctx. The node's context reports a deadline,
+// but is not cancelled when it passes.
 func withActiveDeadline(ctx context.Context) (context.Context, context.CancelFunc) {
 	deadline, _ := ctx.Deadline()
 	return context.WithDeadline(ctx, deadline)
@@ -114,7 +115,7 @@ func buildBatch(c valkey.CoreClient, commands [][]any) []valkey.Completed {
 	return batch
 }
 
-// wordToText returns a word of a command, which is a string or a number. Most are strings, which need no copy.
+// wordToText formats a command argument, which is a string or a number. Most are strings, which need no copy.
 func wordToText(word any) string {
 	if text, isText := word.(string); isText {
 		return text

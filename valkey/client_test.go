@@ -20,8 +20,9 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-func option(dial conformance.Dial, addrs ...string) valkey.ClientOption {
-	// The small ring would keep pipelines from being written, if it were obeyed.
+// clientOption returns a ClientOption for the addresses. If dial is nil, the default dialer is used.
+func clientOption(dial conformance.Dial, addrs ...string) valkey.ClientOption {
+	// The adapter must override this tiny ring buffer, which would block pipelines from being written.
 	o := valkey.ClientOption{InitAddress: addrs, RingScaleEachConn: 1}
 	if dial != nil {
 		o.DialCtxFn = func(ctx context.Context, addr string, _ *net.Dialer, _ *tls.Config) (net.Conn, error) {
@@ -32,12 +33,15 @@ func option(dial conformance.Dial, addrs ...string) valkey.ClientOption {
 }
 
 func TestConformance(t *testing.T) {
-	conformance.Library[valkey.ClientOption]{Option: option, Client: Client}.Test(t)
+	conformance.Library[valkey.ClientOption]{Option: clientOption, Client: Client}.Test(t)
 }
 
-// theirs is a client of the program, with retries and many connections. It never gives up on a silent server.
-func theirs(t *testing.T, o valkey.ClientOption) valkey.Client {
-	o.ForceSingleClient, o.DisableCache, o.ConnWriteTimeout = true, true, -1
+// newAppClient returns a client like one that an application would own, with retries and multiple connections. It never
+// times out on an unresponsive server.
+func newAppClient(t *testing.T, o valkey.ClientOption) valkey.Client {
+	o.ForceSingleClient = true
+	o.DisableCache = true
+	o.ConnWriteTimeout = -1
 	c, err := valkey.NewClient(o)
 	if err != nil {
 		t.Error(err)
@@ -46,28 +50,31 @@ func theirs(t *testing.T, o valkey.ClientOption) valkey.Client {
 	return c
 }
 
+// The adapter used by FromClients passes the conformance suite, with and without AlwaysRESP2.
 func TestConformanceOfBorrowed(t *testing.T) {
 	for _, resp2 := range []bool{false, true} {
 		conformance.Test(t, func(n *redlocktest.Node, o node.Options, dial conformance.Dial) *node.Redis {
-			with := option(dial, n.Addr())
-			with.AlwaysRESP2 = resp2
-			with.AlwaysPipelining = true
-			return node.NewClient(borrow(theirs(t, with), 1), o)
+			option := clientOption(dial, n.Addr())
+			option.AlwaysRESP2 = resp2
+			option.AlwaysPipelining = true
+			return node.NewClient(borrow(newAppClient(t, option), 1), o)
 		})
 	}
 }
 
-type inMode struct {
+// clientWithMode overrides the mode that a client reports.
+type clientWithMode struct {
 	valkey.Client
 	mode valkey.ClientMode
 }
 
-func (c inMode) Mode() valkey.ClientMode { return c.mode }
+func (c clientWithMode) Mode() valkey.ClientMode { return c.mode }
 
+// FromClients acquires locks through an application's client and leaves it open. It rejects nil and Cluster clients.
 func TestFromClients(t *testing.T) {
 	redlocktest.RequireServer(t)
 	server := redlocktest.New(t, 1, redlocktest.Processes(), redlocktest.Proxied()).Node(0)
-	c, ctx := theirs(t, option(nil, server.Addr())), t.Context()
+	c, ctx := newAppClient(t, clientOption(nil, server.Addr())), t.Context()
 	locker, err := FromClients([]valkey.Client{c}, redlock.WithNodeTimeout(2*time.Second)) // The machine may be busy.
 	if err != nil {
 		t.Fatal(err)
@@ -78,17 +85,17 @@ func TestFromClients(t *testing.T) {
 		t.Error(err)
 	}
 
-	for says, wrong := range map[string]valkey.Client{
-		"is nil": nil, "Cluster": inMode{c, valkey.ClientModeCluster},
+	for wantText, invalid := range map[string]valkey.Client{
+		"is nil": nil, "Cluster": clientWithMode{c, valkey.ClientModeCluster},
 	} {
-		_, err := FromClients([]valkey.Client{wrong}, redlock.WithNodeTimeout(4*time.Second))
-		if !errors.Is(err, redlock.ErrConfig) || !strings.Contains(fmt.Sprint(err), says) {
-			t.Errorf("got %v, want %q", err, says)
+		_, err := FromClients([]valkey.Client{invalid}, redlock.WithNodeTimeout(4*time.Second))
+		if !errors.Is(err, redlock.ErrConfig) || !strings.Contains(fmt.Sprint(err), wantText) {
+			t.Errorf("got %v, want %q", err, wantText)
 		}
 	}
 
 	// Behind Sentinel a master needs a replica.
-	behindSentinel, err := FromClients([]valkey.Client{inMode{c, valkey.ClientModeSentinel}}, redlock.WithNodeTimeout(4*time.Second))
+	behindSentinel, err := FromClients([]valkey.Client{clientWithMode{c, valkey.ClientModeSentinel}}, redlock.WithNodeTimeout(4*time.Second))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -97,18 +104,19 @@ func TestFromClients(t *testing.T) {
 	}
 	behindSentinel.Close()
 
-	// Neither a subscription nor a new connection waits for a silent server for ever.
-	patient, cancel := context.WithTimeout(ctx, 10*time.Second)
+	// Neither a subscription nor a new connection waits forever for an unresponsive server. The server is partitioned
+	// as soon as the subscription is confirmed.
+	hangCtx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	_ = borrow(c, 1).Subscribe(patient, "news", 200*time.Millisecond, server.Cut, nil)
-	hurried, cancel := context.WithTimeout(patient, 50*time.Millisecond)
+	_ = borrow(c, 1).Subscribe(hangCtx, "news", 200*time.Millisecond, server.Cut, nil)
+	shortCtx, cancel := context.WithTimeout(hangCtx, 50*time.Millisecond)
 	defer cancel()
-	if _, err := borrow(c, 1).dedicate(hurried); err == nil || patient.Err() != nil {
-		t.Errorf("a silent server was waited for: %v", err)
+	if _, err := borrow(c, 1).dedicate(shortCtx); err == nil || hangCtx.Err() != nil {
+		t.Errorf("want a prompt error from the partitioned server, got: %v", err)
 	}
 }
 
-// The Locker speaks only to the master, whatever other servers the program's option leads to.
+// The Locker sends requests only to the master, even if the ClientOption routes them to replicas.
 func TestOptionsForReplicasAreIgnored(t *testing.T) {
 	redlocktest.RequireServer(t)
 	fleet := redlocktest.New(t, 2, redlocktest.Processes())
@@ -116,7 +124,7 @@ func TestOptionsForReplicasAreIgnored(t *testing.T) {
 		"ReplicaAddress": {ReplicaAddress: []string{fleet.Node(1).Addr()}},
 		"EnableRedirect": {EnableRedirect: true},
 	} {
-		o := option(nil, fleet.Node(0).Addr())
+		o := clientOption(nil, fleet.Node(0).Addr())
 		o.Standalone = standalone
 		o.SendToReplicas = func(valkey.Completed) bool { return true }
 		locker, err := New([]valkey.ClientOption{o}, redlock.WithoutRestartGuard(), redlock.WithNodeTimeout(2*time.Second))

@@ -8,7 +8,7 @@ import (
 	"github.com/valkey-io/valkey-go"
 )
 
-// dedicatedOption returns the program's option without the features that break the promise of a node.Conn: one
+// dedicatedOption returns the application's option without the features that violate the node.Conn contract: one
 // ordered connection to one server, on which nothing is sent twice.
 func dedicatedOption(o valkey.ClientOption) valkey.ClientOption {
 	o.ShuffleInit = false // The client orders the Sentinels itself.

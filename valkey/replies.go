@@ -14,9 +14,9 @@ var errUnsolicitedReply = fmt.Errorf("the server sent an unsolicited reply: %w",
 
 // replyLimitConn ends its stream before a reply for which no command has been written.
 //
-// A server or a proxy may send an error of its own before it closes a connection. The library would panic on that in its
-// reading goroutine, where the program cannot recover. The error may arrive in one read with the last real reply, so it
-// is not enough to know whether a pipeline is under way.
+// A server or proxy may send an unsolicited error before closing a connection. The client library would then panic in
+// its reader goroutine, where the application cannot recover. The error may arrive in the same read as the last real
+// reply, so it is not enough to know whether a pipeline is in flight.
 type replyLimitConn struct {
 	net.Conn
 	// commands is used by Write alone, and replies by Read alone.
@@ -28,7 +28,7 @@ type replyLimitConn struct {
 }
 
 func (c *replyLimitConn) Write(data []byte) (int, error) {
-	// This comes first, because a reply may arrive before the write returns.
+	// Count the commands before writing, because a reply may arrive before the write returns.
 	for rest := data; len(rest) > 0; rest = c.commands.skipValue(rest) {
 		if c.commands.isBetweenValues() {
 			c.repliesDue.Add(1)

@@ -16,11 +16,11 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-const farewell = "-ERR the server is shutting down\r\n"
+const shutdownError = "-ERR the server is shutting down\r\n"
 
 // cannedConn reads from a fixed stream, at most readSize bytes at a time.
 type cannedConn struct {
-	sink
+	discardConn
 	stream   io.Reader
 	readSize int
 }
@@ -29,6 +29,8 @@ func (c cannedConn) Read(buffer []byte) (int, error) {
 	return c.stream.Read(buffer[:min(c.readSize, len(buffer))])
 }
 
+// replyLimitConn passes on one reply per written command. At the first extra reply, and on every later read, it returns
+// errUnsolicitedReply. The result must not depend on how the streams are split into reads and writes.
 func TestStreamEndsBeforeUnsolicitedReply(t *testing.T) {
 	replies := []string{
 		"+OK\r\n", "-ERR 12\r\n", ":-7\r\n", "$-1\r\n", "*-1\r\n", "*0\r\n", "$0\r\n\r\n", "%1\r\n+a\r\n:1\r\n",
@@ -37,7 +39,7 @@ func TestStreamEndsBeforeUnsolicitedReply(t *testing.T) {
 	commands := strings.Repeat("*2\r\n$3\r\nGET\r\n$4\r\n*1\r\n\r\n", len(replies))
 	want := strings.Join(replies, "")
 	for size := 1; size <= len(commands); size++ {
-		conn := &replyLimitConn{Conn: cannedConn{stream: strings.NewReader(want + farewell), readSize: size}}
+		conn := &replyLimitConn{Conn: cannedConn{stream: strings.NewReader(want + shutdownError), readSize: size}}
 		for start := 0; start < len(commands); start += size {
 			_, _ = conn.Write([]byte(commands[start:min(start+size, len(commands))]))
 		}
@@ -50,39 +52,40 @@ func TestStreamEndsBeforeUnsolicitedReply(t *testing.T) {
 	}
 }
 
-// farewellConn puts an error of the server before the end of the stream.
-type farewellConn struct {
+// shutdownErrorConn returns shutdownError as data when the underlying connection is closed or fails.
+type shutdownErrorConn struct {
 	net.Conn
 	signalClosed func()
 }
 
-func (c farewellConn) Read(buffer []byte) (int, error) {
+func (c shutdownErrorConn) Read(buffer []byte) (int, error) {
 	n, err := c.Conn.Read(buffer)
 	if err != nil {
-		return copy(buffer, farewell), nil
+		return copy(buffer, shutdownError), nil
 	}
 	return n, nil
 }
 
-func (c farewellConn) Close() error {
+func (c shutdownErrorConn) Close() error {
 	c.signalClosed()
 	return c.Conn.Close()
 }
 
-// The library panics if it reads a reply while no command waits for one.
+// A server may send an error before closing an idle connection. The client library panics on a reply without a pending
+// command, so the adapter must report a closed connection instead.
 func TestUnsolicitedErrorOnIdleConnection(t *testing.T) {
 	server := redlocktest.New(t, 1).Node(0)
 	closed := make(chan struct{})
 	signalClosed := sync.OnceFunc(func() { close(closed) })
 	dial := func(ctx context.Context, network, addr string) (net.Conn, error) {
 		conn, err := new(net.Dialer).DialContext(ctx, network, addr)
-		return farewellConn{Conn: conn, signalClosed: signalClosed}, err
+		return shutdownErrorConn{Conn: conn, signalClosed: signalClosed}, err
 	}
-	c := Client(option(dial, server.Addr()))
+	c := Client(clientOption(dial, server.Addr()))
 	defer c.Close()
 	conn := c.Connect()
 	defer conn.Close(false)
-	ctx, cancel := context.WithTimeout(t.Context(), ample)
+	ctx, cancel := context.WithTimeout(t.Context(), hangTimeout)
 	defer cancel()
 	get := func() error { return conn.Do(ctx, [][]any{{"GET", "k"}}, make([]node.Result, 1)) }
 	if err := get(); err != nil {

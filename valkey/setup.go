@@ -21,35 +21,35 @@ var (
 	errProviderPending = errors.New("the client's credentials provider has not returned yet")
 )
 
-// maxLateSetupAge is how long the result of a late setup waits for a request. It exceeds the pause between two probes.
+// maxLateSetupAge is how long the result of a late setup remains usable. It exceeds the interval between two probes.
 const maxLateSetupAge = 5 * time.Second
 
 // sentinelRedialPause is the pause before each dial of a Sentinel after NewClient has returned.
 const sentinelRedialPause = 200 * time.Millisecond
 
-// sentinelDialMark is the Deadline of the dialer for Sentinels, and never passes. It tells their dials from those of the
-// master. The address cannot, because the library also dials Sentinels that InitAddress does not list.
+// sentinelDialMark is a far-future dialer Deadline that distinguishes Sentinel dials from master dials. The address is
+// not sufficient, because the client library also dials Sentinels that InitAddress does not list.
 var sentinelDialMark = time.Now().AddDate(100, 0, 0)
 
-// setup makes a valkey.Client in a goroutine, because NewClient has no context.
+// setup creates a valkey.Client in a goroutine, because NewClient takes no context.
 //
-// A DNS lookup or a credentials provider may take longer than a request waits. If each request cancelled them, they
-// would never finish. So the client keeps one such late setup going, and a later request takes it over. A setup that
-// waits for a server is cancelled with its request, because a new connection notices the server's return sooner.
+// A DNS lookup or a credentials provider may outlast a request, and would never finish if each request cancelled it.
+// The client therefore keeps one such "late setup" running for a later request to take over. A setup that is waiting
+// for a server's reply is cancelled with its request, because a new connection detects the server's recovery sooner.
 type setup struct {
 	owner *client
 	// subscribes is true if the client is for a subscription, and false if it is for requests.
 	subscribes bool
-	// ctx ends when the setup is given up, which closes its sockets.
+	// ctx is cancelled when the setup is discarded, which closes its sockets.
 	ctx    context.Context
 	cancel context.CancelFunc
-	// dialing and askingProvider count the dials and the calls of AuthCredentialsFn that are under way.
+	// dialing and askingProvider count the dials and AuthCredentialsFn calls in progress.
 	dialing, askingProvider atomic.Int32
 	// isLate says that the setup has outlasted a request.
 	isLate bool
-	// writes sees all that is written to the master.
+	// writes observes all writes to the master.
 	writes writeWatcher
-	// lingers spares the connection to the master its reset.
+	// lingers makes the connection to the master close gracefully instead of being reset.
 	lingers atomic.Bool
 	// readErr is the last error of a read from the master, or nil.
 	readErr atomic.Pointer[error]
@@ -142,7 +142,7 @@ func (s *setup) dial(_ context.Context, addr string, d *net.Dialer, t *tls.Confi
 		return nil, err
 	}
 
-	// The time-out of d comes from the request, which a late setup outlasts. So the program's time-out applies.
+	// The timeout of d comes from the request, which a late setup outlasts, so use the application's if it is longer.
 	patientDialer := *d
 	patientDialer.Timeout = max(d.Timeout, cmp.Or(programTimeout, valkey.DefaultDialTimeout))
 	ctx, cancel := context.WithTimeout(s.ctx, patientDialer.Timeout)
@@ -164,9 +164,9 @@ func (s *setup) dial(_ context.Context, addr string, d *net.Dialer, t *tls.Confi
 	return watchedConn{Conn: recording, watcher: &s.writes}, nil
 }
 
-// slowSearchForMaster delays a client that has lost its Sentinel and dials another. While the Sentinels name a replica
-// or no server at all, the library asks them in ever more loops. These take turns, so one pause slows them all. The client
-// stays open, because its connection to the master may be healthy.
+// slowSearchForMaster delays a client that has lost its Sentinel and dials another. While the Sentinels report a
+// replica or no server at all, the client library queries them in a growing number of retry loops. The loops are
+// serialized, so one pause slows them all. The client stays open, because its connection to the master may be healthy.
 func (s *setup) slowSearchForMaster() {
 	if !s.isFinished() {
 		return
@@ -178,7 +178,7 @@ func (s *setup) slowSearchForMaster() {
 }
 
 // stopSearchForMaster closes a client behind Sentinel whose dial of a master is refused, as after a failover. The node
-// then connects anew. An open client would ask all Sentinels again and again, each time on new connections, and each
+// then reconnects. An open client would query all Sentinels in a loop, each time on new connections, and each
 // connection that it closes would start one more such loop.
 func (s *setup) stopSearchForMaster() {
 	if s.owner.target.Failover && s.client != nil {
@@ -219,7 +219,7 @@ func (c *client) DialRaw(ctx context.Context) (net.Conn, error) {
 	return c.dialAsLibrary(ctx, c.option.InitAddress[0], &dialer, c.option.TLSConfig)
 }
 
-// dialAsLibrary dials as the library does with the program's option.
+// dialAsLibrary dials as the client library would with the application's option.
 func (c *client) dialAsLibrary(ctx context.Context, addr string, d *net.Dialer, t *tls.Config) (net.Conn, error) {
 	switch o := c.option; {
 	case o.DialCtxFn != nil:
@@ -232,7 +232,7 @@ func (c *client) dialAsLibrary(ctx context.Context, addr string, d *net.Dialer, 
 	return d.DialContext(ctx, "tcp", addr)
 }
 
-// askProvider is the AuthCredentialsFn of the setup's client. The program's function gets one call at a time.
+// askProvider is the AuthCredentialsFn of the setup's client. It serializes calls to the application's function.
 func (s *setup) askProvider(server valkey.AuthCredentialsContext) (valkey.AuthCredentials, error) {
 	s.askingProvider.Add(1)
 	defer s.askingProvider.Add(-1)
@@ -244,13 +244,13 @@ func (s *setup) askProvider(server valkey.AuthCredentialsContext) (valkey.AuthCr
 	}
 	credentials, err := s.owner.option.AuthCredentialsFn(server)
 	if err != nil {
-		// The error is quoted and not wrapped. Its time-out or certificate would be taken for the node's.
+		// The error is not wrapped, because a timeout or certificate error would be attributed to the node.
 		return credentials, fmt.Errorf("the client's credentials provider failed: %v", err)
 	}
 	return credentials, nil
 }
 
-// discard gives the setup up, and closes what it makes.
+// discard cancels the setup, and closes its client once the setup has finished.
 func (s *setup) discard() {
 	s.cancel()
 	go func() {
@@ -289,8 +289,8 @@ func (c *client) connect(ctx context.Context) (*setup, error) {
 
 // await returns nil when the setup has finished, or else the reason why the request gives up.
 //
-// When the node's own time is up, its error blames the server. So a wait for the credentials provider ends a little
-// earlier, and at once if the provider has already outlasted a request.
+// When the node times out, its error blames the server. A wait for the credentials provider therefore fails slightly
+// earlier, or immediately if the provider has already outlasted a request.
 func (s *setup) await(ctx context.Context, timeLeft time.Duration) error {
 	timeForProvider := timeLeft - timeLeft/16
 	if s.isLate {
@@ -313,8 +313,8 @@ func (s *setup) await(ctx context.Context, timeLeft time.Duration) error {
 
 // takeLateSetup returns the setup that an earlier request has left, or nil.
 //
-// A setup that is still dialing stays where it is, and the request makes its own. The dial may be one to a host that
-// has vanished, and would then hide the host's return, or a new master, until its time-out.
+// A setup that is still dialing is left in place, and the request starts its own. The dial may be to an unreachable
+// host, and waiting for its timeout would delay detecting the host's recovery or a new master.
 func (c *client) takeLateSetup() *setup {
 	s := c.lateSetup.Load()
 	if s == nil || s.dialing.Load() > 0 {
@@ -330,7 +330,7 @@ func (c *client) takeLateSetup() *setup {
 	return s
 }
 
-// keepLateSetup leaves a setup to the next request, unless another one is waiting for that already.
+// keepLateSetup stores a setup for the next request, or discards it if another setup is already stored.
 func (c *client) keepLateSetup(s *setup) {
 	s.isLate = true
 	if !c.lateSetup.CompareAndSwap(nil, s) {

@@ -19,13 +19,14 @@ import (
 	"github.com/valkey-io/valkey-go"
 
 	"github.com/quorumlock/redlock/internal/test/ports"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// ample is long enough for any reply on a busy machine.
-const ample = 10 * time.Second
+// hangTimeout is long enough for any reply on a busy machine.
+const hangTimeout = 10 * time.Second
 
 func startServer(t *testing.T, args ...string) *redlocktest.Node {
 	redlocktest.RequireServer(t)
@@ -41,7 +42,7 @@ func listen(t *testing.T) net.Listener {
 	return listener
 }
 
-// startSentinel returns the option for a master behind a new Sentinel.
+// startSentinel starts a Sentinel that monitors master, and returns a ClientOption that connects through it.
 func startSentinel(t *testing.T, master *redlocktest.Node) valkey.ClientOption {
 	addr, reservation, err := ports.Reserve()
 	if err != nil {
@@ -59,7 +60,7 @@ func startSentinel(t *testing.T, master *redlocktest.Node) valkey.ClientOption {
 		_ = server.Process.Kill()
 		_ = server.Wait()
 	})
-	eventually(t, func() error {
+	require.EventuallyNoError(t, hangTimeout, func() error {
 		conn, err := net.Dial("tcp", addr)
 		if err != nil {
 			return err
@@ -69,20 +70,9 @@ func startSentinel(t *testing.T, master *redlocktest.Node) valkey.ClientOption {
 	return valkey.ClientOption{InitAddress: []string{addr}, Sentinel: valkey.SentinelOption{MasterSet: "main"}}
 }
 
-func eventually(t *testing.T, try func() error) {
-	t.Helper()
-	deadline := time.Now().Add(ample)
-	for err := try(); err != nil; err = try() {
-		if time.Now().After(deadline) {
-			t.Fatal(err)
-		}
-		time.Sleep(10 * time.Millisecond)
-	}
-}
-
 // sendOnce sends a command over a new connection.
-func sendOnce(client node.Client, within time.Duration, words ...any) (node.Result, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), within)
+func sendOnce(client node.Client, timeout time.Duration, words ...any) (node.Result, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	conn := client.Connect()
 	defer conn.Close(true)
@@ -91,17 +81,18 @@ func sendOnce(client node.Client, within time.Duration, words ...any) (node.Resu
 	return results[0], err
 }
 
-func ping(client node.Client, within time.Duration) error {
-	_, err := sendOnce(client, within, "PING")
+func ping(client node.Client, timeout time.Duration) error {
+	_, err := sendOnce(client, timeout, "PING")
 	return err
 }
 
-// With each option, one connection carries batches for as long as it is needed, and a subscription gets messages.
+// Options that change how the client library manages connections must not break the adapter. With each of them,
+// directly and through Sentinel, one connection carries successive batches and a subscription receives messages.
 func TestOptionsLeaveRequestsAndMessagesWorking(t *testing.T) {
 	t.Parallel()
 	const lifetime = 50 * time.Millisecond
 	server := startServer(t)
-	direct := option(nil, server.Addr())
+	direct := clientOption(nil, server.Addr())
 	for name, change := range map[string]func(*valkey.ClientOption){
 		"DisableAutoPipelining": func(o *valkey.ClientOption) { o.DisableAutoPipelining = true },
 		"BlockingPipeline":      func(o *valkey.ClientOption) { o.BlockingPipeline = 2 },
@@ -129,7 +120,7 @@ func TestOptionsLeaveRequestsAndMessagesWorking(t *testing.T) {
 				change(&o)
 				client := Client(o)
 				defer client.Close()
-				ctx, cancel := context.WithTimeout(t.Context(), ample)
+				ctx, cancel := context.WithTimeout(t.Context(), hangTimeout)
 				defer cancel()
 				conn := client.Connect()
 				defer conn.Close(true)
@@ -141,7 +132,7 @@ func TestOptionsLeaveRequestsAndMessagesWorking(t *testing.T) {
 				}
 				publish()
 				message := ""
-				err := client.Subscribe(ctx, name, ample, publish, func(text string) {
+				err := client.Subscribe(ctx, name, hangTimeout, publish, func(text string) {
 					message = text
 					cancel()
 				})
@@ -153,22 +144,23 @@ func TestOptionsLeaveRequestsAndMessagesWorking(t *testing.T) {
 	}
 }
 
+// The client reaches the master even though the first Sentinel accepts connections and never responds.
 func TestFirstSentinelHangs(t *testing.T) {
 	t.Parallel()
 	o := startSentinel(t, startServer(t))
 	o.InitAddress = append([]string{listen(t).Addr().String()}, o.InitAddress...)
 
-	// A check waits long enough to ask both Sentinels, and later connections begin with the one that answered.
+	// This request has enough time to try both Sentinels. Later connections start with the one that responded.
 	client := newClient(o)
 	defer client.Close()
 	if err := ping(client, 3*time.Second); err != nil || client.firstSentinel.Load() != 1 {
 		t.Errorf("Sentinel %d is asked first, and the error is %v", client.firstSentinel.Load(), err)
 	}
 
-	// A request is cancelled long before its deadline.
+	// The client also moves on to the second Sentinel if each request is cancelled long before its deadline.
 	client = newClient(o)
 	defer client.Close()
-	eventually(t, func() error {
+	require.EventuallyNoError(t, hangTimeout, func() error {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
 		time.AfterFunc(250*time.Millisecond, cancel)
@@ -178,24 +170,27 @@ func TestFirstSentinelHangs(t *testing.T) {
 	})
 }
 
-func TestMistakesEndALock(t *testing.T) {
+// With a nonexistent database or an unexpected password, Lock fails with advice instead of retrying until its deadline.
+func TestLockFailsFastOnMisconfiguration(t *testing.T) {
 	t.Parallel()
 	server := startServer(t)
 	behindSentinels := startSentinel(t, server)
 	behindSentinels.InitAddress = append(behindSentinels.InitAddress, startSentinel(t, server).InitAddress...)
-	for _, o := range []valkey.ClientOption{option(nil, server.Addr()), behindSentinels} {
+	for _, o := range []valkey.ClientOption{clientOption(nil, server.Addr()), behindSentinels} {
 		wrongDatabase, needlessPassword := o, o
 		wrongDatabase.SelectDB = 99
 		needlessPassword.Password = "secret"
-		for advice, wrong := range map[string]valkey.ClientOption{"the database does not exist": wrongDatabase, "check the username": needlessPassword} {
-			locker, err := New([]valkey.ClientOption{wrong}, redlock.WithNodeTimeout(2*time.Second))
+		for advice, invalid := range map[string]valkey.ClientOption{
+			"the database does not exist": wrongDatabase, "check the username": needlessPassword,
+		} {
+			locker, err := New([]valkey.ClientOption{invalid}, redlock.WithNodeTimeout(2*time.Second))
 			if err != nil {
 				t.Fatal(err)
 			}
-			ctx, cancel := context.WithTimeout(t.Context(), ample)
+			ctx, cancel := context.WithTimeout(t.Context(), hangTimeout)
 			_, err = locker.Lock(ctx, "name")
 			if ctx.Err() != nil || !strings.Contains(fmt.Sprint(err), advice) {
-				t.Errorf("got %v, want %q at once", err, advice)
+				t.Errorf("got %v, want %q before the deadline", err, advice)
 			}
 			cancel()
 			locker.Close()
@@ -203,41 +198,41 @@ func TestMistakesEndALock(t *testing.T) {
 	}
 }
 
-func TestResultsAreThoseOfGoRedis(t *testing.T) {
+func TestResultsMatchGoRedis(t *testing.T) {
 	t.Parallel()
 	server := startServer(t)
-	o := option(nil, server.Addr())
-	for _, client := range []node.Client{Client(o), borrow(theirs(t, o), 1)} {
+	o := clientOption(nil, server.Addr())
+	for _, client := range []node.Client{Client(o), borrow(newAppClient(t, o), 1)} {
 		for _, words := range [][]any{
 			{"CONFIG", "GET", "min-replicas-max-lag"},
 			{"SELECT", 99},
 			{"EVALSHA", strings.Repeat("0", 40), 0},
-			// Some versions of go-redis cannot read a list with an error that has a type of its own there, such as OOM.
+			// Some go-redis versions cannot read an array that contains an error with a dedicated Go type, such as OOM.
 			{"EVAL", "return {1.5, true, false, {}, 'text', redis.error_reply('WRONGTYPE list'), redis.error_reply('ERR bad')}", 0},
 		} {
 			value, wantErr := server.Client().Do(t.Context(), words...).Result()
 			if _, isMap := value.(map[any]any); isMap {
 				value = []any{"min-replicas-max-lag", "10"}
 			}
-			result, err := sendOnce(client, ample, words...)
+			result, err := sendOnce(client, hangTimeout, words...)
 			if want := fmt.Sprint(node.Result{Value: value, Err: wantErr}); err != nil || fmt.Sprint(result) != want {
 				t.Errorf("%v: got %v and %v, want %s", words, result, err, want)
 			}
 		}
-		if _, err := sendOnce(client, ample, "GET", "missing"); err != nil {
+		if _, err := sendOnce(client, hangTimeout, "GET", "missing"); err != nil {
 			t.Errorf("a missing key counts as a broken connection: %v", err)
 		}
 	}
 }
 
-// Redis repeats the arguments of a command that it does not know.
+// Redis echoes the arguments of an unknown command, so the error for a disabled AUTH must be redacted.
 func TestRefusalOfAuthShowsNoPassword(t *testing.T) {
 	t.Parallel()
-	o := option(nil, startServer(t, "--rename-command", "AUTH", "").Addr())
+	o := clientOption(nil, startServer(t, "--rename-command", "AUTH", "").Addr())
 	o.Password = "secret"
 	client := Client(o)
 	defer client.Close()
-	for _, err := range []error{ping(client, ample), client.Subscribe(t.Context(), "news", ample, nil, nil)} {
+	for _, err := range []error{ping(client, hangTimeout), client.Subscribe(t.Context(), "news", hangTimeout, nil, nil)} {
 		if text := fmt.Sprint(err); text != "ERR unknown command 'AUTH'" {
 			t.Error(text)
 		}
@@ -246,10 +241,10 @@ func TestRefusalOfAuthShowsNoPassword(t *testing.T) {
 
 func TestRefusalOfAuthByAProxyShowsNoPassword(t *testing.T) {
 	t.Parallel()
-	client := Client(option(nil, startServer(t).Addr()))
+	client := Client(clientOption(nil, startServer(t).Addr()))
 	defer client.Close()
 	const refuseLikeAProxy = "return redis.error_reply('ERR unsupported command: AUTH secret')"
-	result, err := sendOnce(client, ample, "EVAL", refuseLikeAProxy, 0)
+	result, err := sendOnce(client, hangTimeout, "EVAL", refuseLikeAProxy, 0)
 	if err != nil || fmt.Sprint(result.Err) != "ERR unsupported command: AUTH" {
 		t.Errorf("got %v and %v", result.Err, err)
 	}
@@ -258,36 +253,38 @@ func TestRefusalOfAuthByAProxyShowsNoPassword(t *testing.T) {
 // slowStepTime is how long a slow dial or provider takes. Requests wait for half of it.
 const slowStepTime = 600 * time.Millisecond
 
-func TestSlowProviderFinishesAndGetsTheBlame(t *testing.T) {
+// A credentials provider that outlasts a request is allowed to finish, and is not called concurrently. Errors name the
+// provider as the cause, both while it is blocked and when it fails on a later call.
+func TestSlowProviderFinishesAndIsNamedInErrors(t *testing.T) {
 	t.Parallel()
 	var calls atomic.Int32
-	mayAnswer := make(chan struct{})
-	o := option(nil, startServer(t, "--requirepass", "secret").Addr())
+	unblockProvider := make(chan struct{})
+	o := clientOption(nil, startServer(t, "--requirepass", "secret").Addr())
 	o.AuthCredentialsFn = func(valkey.AuthCredentialsContext) (valkey.AuthCredentials, error) {
 		if calls.Add(1) > 1 {
 			return valkey.AuthCredentials{}, context.DeadlineExceeded
 		}
-		<-mayAnswer
+		<-unblockProvider
 		return valkey.AuthCredentials{Password: "secret"}, nil
 	}
 	client := Client(o)
 	defer client.Close()
-	eventually(t, func() error {
+	require.EventuallyNoError(t, hangTimeout, func() error {
 		if err := ping(client, slowStepTime/2); err != errProviderPending {
 			return fmt.Errorf("the error does not blame the provider: %v", err)
 		}
 		return nil
 	})
-	hurried, cancel := context.WithTimeout(t.Context(), slowStepTime/2)
+	shortCtx, cancel := context.WithTimeout(t.Context(), slowStepTime/2)
 	defer cancel()
-	_ = client.Subscribe(hurried, "news", ample, nil, nil)
+	_ = client.Subscribe(shortCtx, "news", hangTimeout, nil, nil)
 	if got := calls.Load(); got != 1 {
-		t.Errorf("the provider has got %d calls at a time", got)
+		t.Errorf("got %d concurrent provider calls, want 1", got)
 	}
-	close(mayAnswer)
-	eventually(t, func() error { return ping(client, ample) })
+	close(unblockProvider)
+	require.EventuallyNoError(t, hangTimeout, func() error { return ping(client, hangTimeout) })
 
-	err := ping(client, ample)
+	err := ping(client, hangTimeout)
 	if errors.Is(err, context.DeadlineExceeded) || !strings.Contains(fmt.Sprint(err), "credentials provider failed") {
 		t.Errorf("the error does not blame the provider: %v", err)
 	}
@@ -302,22 +299,23 @@ func slowDial(ctx context.Context, addr string, d *net.Dialer, _ *tls.Config) (n
 	return d.DialContext(ctx, "tcp", addr)
 }
 
+// The client eventually connects even though every dial takes twice as long as a request waits.
 func TestSlowDialFinishes(t *testing.T) {
 	t.Parallel()
-	o := option(nil, redlocktest.New(t, 1).Node(0).Addr())
+	o := clientOption(nil, redlocktest.New(t, 1).Node(0).Addr())
 	o.DialCtxFn = slowDial
-	for _, client := range []node.Client{Client(o), borrow(theirs(t, o), 1)} {
-		eventually(t, func() error { return ping(client, slowStepTime/2) })
+	for _, client := range []node.Client{Client(o), borrow(newAppClient(t, o), 1)} {
+		require.EventuallyNoError(t, hangTimeout, func() error { return ping(client, slowStepTime/2) })
 		client.Close()
 	}
 }
 
-// A dial to a host that has vanished hangs until its time-out. It must not delay the dial that finds the host back,
-// or a new master in its place.
+// A dial to an unreachable host hangs until it times out. It must not delay a later dial, which may reach the recovered
+// host or a new master.
 func TestServerIsReachedWhileAnOldDialHangs(t *testing.T) {
 	t.Parallel()
 	server := startServer(t)
-	for _, o := range []valkey.ClientOption{option(nil, server.Addr()), startSentinel(t, server)} {
+	for _, o := range []valkey.ClientOption{clientOption(nil, server.Addr()), startSentinel(t, server)} {
 		var serverDials atomic.Int32
 		o.Dialer.Timeout = time.Hour
 		o.DialCtxFn = func(ctx context.Context, addr string, d *net.Dialer, _ *tls.Config) (net.Conn, error) {
@@ -328,14 +326,14 @@ func TestServerIsReachedWhileAnOldDialHangs(t *testing.T) {
 		}
 		client := Client(o)
 		defer client.Close()
-		eventually(t, func() error { return ping(client, slowStepTime/2) })
+		require.EventuallyNoError(t, hangTimeout, func() error { return ping(client, slowStepTime/2) })
 	}
 }
 
 func TestCloseCancelsASlowDial(t *testing.T) {
 	t.Parallel()
 	cancelled := make(chan struct{})
-	o := option(func(ctx context.Context, _, _ string) (net.Conn, error) {
+	o := clientOption(func(ctx context.Context, _, _ string) (net.Conn, error) {
 		<-ctx.Done()
 		close(cancelled)
 		return nil, ctx.Err()
@@ -346,8 +344,8 @@ func TestCloseCancelsASlowDial(t *testing.T) {
 	client.Close()
 	select {
 	case <-cancelled:
-	case <-time.After(ample):
-		t.Error("the dial goes on")
+	case <-time.After(hangTimeout):
+		t.Error("Close did not cancel the dial")
 	}
 }
 
@@ -376,7 +374,7 @@ func TestTwemproxyIsRefused(t *testing.T) {
 		}
 	}()
 	_, err := New([]valkey.ClientOption{{InitAddress: []string{proxy.Addr().String()}}},
-		redlock.WithTTL(10*ample), redlock.WithNodeTimeout(ample))
+		redlock.WithTTL(10*hangTimeout), redlock.WithNodeTimeout(hangTimeout))
 	if !errors.Is(err, redlock.ErrConfig) || !strings.Contains(err.Error(), "closes the connection on INFO") {
 		t.Fatal(err)
 	}
