@@ -106,7 +106,7 @@ func TestClusterLagOutlastsADeposedMaster(tt *testing.T) {
 		{name: "a roll call cannot reach the old master", open: func(t *clusterFixture) {
 			t.lockerReachingOnly(t.servers[1:], redlock.ClusterOptions{}, ttl)
 		}},
-		{name: "a roll call asks nobody", twoHolders: true, open: func(t *clusterFixture) {
+		{name: "a roll call asks no member", twoHolders: true, open: func(t *clusterFixture) {
 			openWithoutRollCall(t, redlock.ClusterOptions{})
 			lag := servercheck.ClusterLag(clusterNodeTimeout)
 			turn := t.sendRollCall(t.servers[3], wire.RollCall{Step: wire.RollCallBegin}, lag, ttl)

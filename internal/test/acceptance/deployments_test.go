@@ -84,26 +84,26 @@ func TestClusterAsANode(t *testing.T) {
 		}
 		t.requireErrorMatches(errOf(redlock.Open(t.URLs()[:1], withLongNodeTimeout)),
 			redlock.ErrConfig, "Cluster", addrs[0])
-		single, cluster := startServers(t.T,
-			2), t.closeOnCleanup(redis.NewClusterClient(&redis.ClusterOptions{Addrs: addrs}))
+		standalone := startServers(t.T, 2)
+		cluster := t.closeOnCleanup(redis.NewClusterClient(&redis.ClusterOptions{Addrs: addrs}))
 		// A whole cluster is rejected while the restart guard and fencing tokens are enabled.
-		t.requireErrorMatches(errOf(redlock.New(append(single.Clients(), cluster), withLongNodeTimeout)), redlock.ErrConfig)
+		t.requireErrorMatches(errOf(redlock.New(append(standalone.Clients(), cluster), withLongNodeTimeout)), redlock.ErrConfig)
 
 		// The permits of a semaphore and its queue always share a hash slot. The names of a multi-lock need a common
 		// hash tag.
-		alone := t.lockerFromClients([]redis.UniversalClient{cluster}, minuteTTL, redlock.WithoutRestartGuard(),
+		clusterOnly := t.lockerFromClients([]redis.UniversalClient{cluster}, minuteTTL, redlock.WithoutRestartGuard(),
 			redlock.WithoutFencing())
-		t.requireWaiterGetsReleasedPermit(alone)
-		t.requireErrorMatches(errOf(multilock.New(alone, "lock:foo", "lock:bar").Lock(t.ctx())),
+		t.requireWaiterGetsReleasedPermit(clusterOnly)
+		t.requireErrorMatches(errOf(multilock.New(clusterOnly, "lock:foo", "lock:bar").Lock(t.ctx())),
 			redlock.ErrNoQuorum, redlock.ErrConfig, "{tag}")
-		set, err := multilock.New(alone, "lock:{x}foo", "lock:{x}bar").Lock(t.ctx())
+		set, err := multilock.New(clusterOnly, "lock:{x}foo", "lock:{x}bar").Lock(t.ctx())
 		t.assertTrue(err == nil && len(t.Keys("lock:*")) == 2 && set.Unlock(t.ctx()) == nil,
 			"a multi-lock in one hash slot: %v", err)
 		t.waitForNoLockKeys()
 
-		locker := t.lockerFromClients(append(single.Clients(), cluster), minuteTTL, redlock.WithoutRestartGuard(),
+		locker := t.lockerFromClients(append(standalone.Clients(), cluster), minuteTTL, redlock.WithoutRestartGuard(),
 			redlock.WithoutFencing())
-		single.Node(0).Kill() // A quorum now needs the cluster's vote.
+		standalone.Node(0).Kill() // A quorum now needs the cluster's vote.
 		for i, name := range []string{"lock:{b}", "lock:{c}", "lock:{a}"} {
 			lock := t.mustAcquire(locker, name)
 			t.waitForValue(t.Nodes()[i:i+1], name, lock.Value())
@@ -113,7 +113,7 @@ func TestClusterAsANode(t *testing.T) {
 		t.Node(0).Kill()
 		t.requireErrorMatches(errOf(locker.TryLock(t.ctx(), "lock:{b}")),
 			redlock.ErrNoQuorum, "node cluster "+strings.Join(addrs, ",")+": ")
-		t.restart(single.Node(0))
+		t.restart(standalone.Node(0))
 		t.mustUnlock(t.mustAcquire(locker, "lock:{b}"))
 	}, redlocktest.Args("--cluster-enabled", "yes", "--cluster-require-full-coverage", "no"))
 }

@@ -40,7 +40,7 @@ func TestDoubleGrant(t *testing.T) {
 		"power loss, everysec": {redlocktest.Everysec, (*fixture).losePower},
 	} {
 		for rules, opt := range map[string]redlock.Option{
-			"guard": nil, "guard alone": redlock.WithoutFencing(), "no guard": redlock.WithoutRestartGuard(),
+			"guard": nil, "guard without tokens": redlock.WithoutFencing(), "no guard": redlock.WithoutRestartGuard(),
 		} {
 			guarded := rules != "no guard"
 			persist := redlocktest.Persist(tc.persist)
@@ -225,7 +225,8 @@ func TestNoExtraRoundTrips(t *testing.T) {
 				return strings.Contains(stats(n), "cmdstat_pttl:")
 			})
 		}
-		// The fast path rounds its cap of tokens down to seconds, and so refuses those just above the floor of Bootstrap.
+		// The fast path rounds its upper limit for tokens down to seconds, so it rejects tokens that are just above
+		// the floor that Bootstrap has set.
 		time.Sleep(time.Second)
 		began := time.Now()
 		t.runCommandOnAll(t.Nodes(), "CONFIG", "RESETSTAT")

@@ -70,7 +70,7 @@ func TestHolderLearnsOfALossWhoseQuarantineItHasMissed(t *testing.T) {
 		require.Eventually(t, hangTimeout, "all nodes have the lock", func() bool {
 			return len(t.nodesWithKey("lock:a")) == 3
 		})
-		// Each node changes in one step, so that the holder never sees one that does not vote.
+		// Each node changes in one step, so that the holder never sees a node in quarantine.
 		const catchUpWithoutTheLock = `redis.call('DEL', 'lock:a', 'redlock:long') ` + raiseFloor
 		for _, n := range t.Nodes()[:3] {
 			t.runCommand(n, "EVAL", catchUpWithoutTheLock, 0)

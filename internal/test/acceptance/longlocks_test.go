@@ -2,7 +2,7 @@ package acceptance_test
 
 // These tests cover long locks, whose TTL exceeds the MaxTTL (R19). They run the cases of
 // internal/test/fleetmodel/longlocks against the real scripts. Each node keeps a list of its long locks, and a note in
-// keyspace.TTLs of how long locks above the MaxTTL may still exist.
+// keyspace.TTLs of the time until which locks above the MaxTTL may exist.
 
 import (
 	"bytes"

@@ -25,8 +25,8 @@ const (
 	highMaxTTL = 5 * lowMaxTTL
 )
 
-// runOnThreeNodes runs f as a subtest, after bootstrapping the first three of five nodes with maxTTL. Node 3 is unused,
-// and node 4 is down.
+// runOnThreeNodes runs f as a subtest, after bootstrapping the first three of five nodes with maxTTL. Node 3 is running
+// but not bootstrapped, and node 4 is down.
 func runOnThreeNodes(t *testing.T, name string, maxTTL time.Duration, f func(*fixture)) {
 	t.Run(name, func(t *testing.T) {
 		runOnFiveNodes(t, func(t *fixture) {
@@ -98,9 +98,7 @@ func (t *fixture) restartNodesEmpty(nodes ...int) {
 func (t *fixture) restartWithEpoch(epoch string, nodes ...int) {
 	for _, i := range nodes {
 		t.restartEmpty(t.Node(i))
-		if epoch != "" {
-			t.runCommand(t.Node(i), "SET", keyspace.Epoch, epoch)
-		}
+		t.runCommand(t.Node(i), "SET", keyspace.Epoch, epoch)
 	}
 }
 

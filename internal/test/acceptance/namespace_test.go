@@ -131,8 +131,8 @@ func TestNamespaceAndKeyPrefixExcludeEachOther(t *testing.T) {
 	})
 }
 
-// A reader that has queued behind a writer joins the readers of its namespace when that writer dies. No
-// message says so: the reader has to recognise the marker in the reply to a poll.
+// A reader queued behind a writer joins the readers of its namespace when that writer dies. It gets no message,
+// so it has to recognise its namespace's marker (the value of a shared lock's key) in the reply to a poll.
 func TestWaitingReaderKnowsTheMarkerOfItsNamespace(t *testing.T) {
 	t.Parallel()
 	runInBubble(t, func(t *fixture) {

@@ -94,8 +94,8 @@ func (t *fixture) contendAndCheckTokens(lockers []*redlock.Locker, hold time.Dur
 }
 
 // clockFallbacks counts the catch-ups that relied on clocks, because too few nodes could be queried for their tokens.
-func (recorder *eventRecorder) clockFallbacks() int {
-	return len(slices.DeleteFunc(recorder.ofKind(redlock.NodeSettled), func(e redlock.Event) bool { return e.Err == nil }))
+func (r *eventRecorder) clockFallbacks() int {
+	return len(slices.DeleteFunc(r.ofKind(redlock.NodeSettled), func(e redlock.Event) bool { return e.Err == nil }))
 }
 
 // Tokens increase while random minorities of the nodes restart without data. With REDLOCK_TEST_LONG=1, the test covers
@@ -137,7 +137,7 @@ func TestTokensRiseOverRestarts(t *testing.T) {
 			})
 			restarts.Add(2)
 		}
-		// A busy machine may keep one of the three that are left from answering in time.
+		// On real servers and a loaded machine, one of the three remaining nodes may not respond in time.
 		t.assertTrue(!t.inBubble || recorder.clockFallbacks() == 0,
 			"too few nodes were asked for their tokens, though only a minority had restarted")
 	})

@@ -40,6 +40,6 @@ func (c *Client) Leader(r Request, g *Grant) error {
 type termHandle struct{ term *leader.Term }
 
 // Extend only checks that the term has not ended, because a term renews itself.
-func (o termHandle) Extend(context.Context) error { return context.Cause(o.term.Context()) }
+func (h termHandle) Extend(context.Context) error { return context.Cause(h.term.Context()) }
 
-func (o termHandle) Unlock(ctx context.Context) error { return o.term.Resign(ctx) }
+func (h termHandle) Unlock(ctx context.Context) error { return h.term.Resign(ctx) }

@@ -86,10 +86,10 @@ func TestUnsafeCasesHaveTwoHolders(t *testing.T) {
 		{"mistake: MaxTTL raised while an old client remains", quick, config{maxTTL: 1, maxTTLChanges: raised, losses: allDataLost, clients: []clientConfig{longClient, oldShortClient}}},
 		{"mistake: MaxTTL lowered while an old client holds the lock", slow, config{maxTTL: 3, maxTTLChanges: lowered, losses: allDataLost, clients: []clientConfig{oldLongClient, shortClient}}},
 		{"mistake: a node is replaced while it runs", quick, config{maxTTL: 3, clients: []clientConfig{usesABC, usesABDTooEarly}}},
-		{"limit: all lose everything, a lock above least", quick, config{maxTTL: 3, losses: allDataLost, majorityRestarts: true}},
+		{"limit: all lose everything, a lock above the minimum quarantine", quick, config{maxTTL: 3, losses: allDataLost, majorityRestarts: true}},
 		{"limit: all come back from before a raise", quick, config{maxTTL: 1, maxTTLChanges: raised, losses: []loss{loadsSnapshot}, majorityRestarts: true}},
-		{"limit: MaxTTL raised, one restarts, one is out of reach", quick, config{maxTTL: 1, maxTTLChanges: raised, losses: allDataLost, unreachableNodes: true}},
-		{"limit: MaxTTL lowered, one restarts, one is out of reach", quick, config{maxTTL: 3, maxTTLChanges: lowered, losses: allDataLost, unreachableNodes: true}},
+		{"limit: MaxTTL raised, one restarts, one is unreachable", quick, config{maxTTL: 1, maxTTLChanges: raised, losses: allDataLost, unreachableNodes: true}},
+		{"limit: MaxTTL lowered, one restarts, one is unreachable", quick, config{maxTTL: 3, maxTTLChanges: lowered, losses: allDataLost, unreachableNodes: true}},
 		{"limit: MaxTTL lowered, all lose the last renewal", slow, config{maxTTL: 3, maxTTLChanges: lowered, losses: []loss{losesLastRenewal}, majorityRestarts: true}},
 	}, func(t *testing.T, _ config, r Result) {
 		if r.Violation == "" {

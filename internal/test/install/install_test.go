@@ -24,7 +24,7 @@ var addOnModules = []string{"otel", "prometheus", "rueidis", "valkey", "gocron"}
 //
 // Users of an add-on module get the library version in its require directive, because its replace directive applies
 // only in this repository. If an add-on does not build from main, that version does not exist or lacks an API that the
-// add-on now uses. Run .ci/pin to update it.
+// add-on now uses. Update it with .ci/pin, as docs/internals/releasing.md describes.
 //
 // The builds take minutes with a cold cache, so the test runs only with REDLOCK_TEST_LONG=1, which CI sets for this
 // package.
@@ -86,7 +86,8 @@ func mustCloneWorkingTree(t *testing.T) (dir string) {
 	return dir
 }
 
-// tagRelease follows the release procedure: it tags the library, pins the add-on modules to that tag, and tags them.
+// tagRelease follows docs/internals/releasing.md: it tags the library, pins the add-on modules to that tag, and tags
+// them.
 func tagRelease(t *testing.T, repo, version string) {
 	t.Helper()
 	git.mustRun(t, repo, "git", "tag", version)

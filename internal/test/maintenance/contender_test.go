@@ -80,15 +80,15 @@ func contend(own release, url string) {
 		_ = locker.Bootstrap(ctx)
 	}
 
-	tc := contender{release: own, locker: locker}
+	c := contender{release: own, locker: locker}
 	const briefly, acrossRenewals, forever = 100 * time.Millisecond, 8 * time.Second, 1000 * time.Hour
 	aboveMaxTTL := redlock.TTL(14 * time.Second)
 	var workers sync.WaitGroup
-	workers.Go(func() { tc.holdRepeatedly(ctx, contendedName, briefly) })
-	workers.Go(func() { tc.holdRepeatedly(ctx, "renewed", acrossRenewals) })
-	workers.Go(func() { tc.holdRepeatedly(ctx, "long", acrossRenewals, aboveMaxTTL) })
-	workers.Go(func() { tc.holdRepeatedly(ctx, keptName(own), forever) })
-	workers.Go(func() { tc.holdRepeatedly(ctx, keptName(other), briefly) })
+	workers.Go(func() { c.holdRepeatedly(ctx, contendedName, briefly) })
+	workers.Go(func() { c.holdRepeatedly(ctx, "renewed", acrossRenewals) })
+	workers.Go(func() { c.holdRepeatedly(ctx, "long", acrossRenewals, aboveMaxTTL) })
+	workers.Go(func() { c.holdRepeatedly(ctx, keptName(own), forever) })
+	workers.Go(func() { c.holdRepeatedly(ctx, keptName(other), briefly) })
 	workers.Wait()
 }
 
@@ -98,16 +98,16 @@ type contender struct {
 }
 
 // holdRepeatedly acquires a lock repeatedly until ctx is cancelled, and holds it for a random time up to maxHold.
-func (tc contender) holdRepeatedly(ctx context.Context, name string, maxHold time.Duration, options ...redlock.LockOption) {
+func (c contender) holdRepeatedly(ctx context.Context, name string, maxHold time.Duration, options ...redlock.LockOption) {
 	for ; ctx.Err() == nil; time.Sleep(rand.N(100 * time.Millisecond)) {
-		lock, err := tc.locker.Lock(ctx, name, options...)
+		lock, err := c.locker.Lock(ctx, name, options...)
 		if err != nil {
 			if ctx.Err() == nil {
-				log.Printf("%s release, %s: %v", tc.release, name, err)
+				log.Printf("%s release, %s: %v", c.release, name, err)
 			}
 			continue
 		}
-		h := hold{Release: tc.release, Name: name, Token: lock.Token(), From: time.Now()}
+		h := hold{Release: c.release, Name: name, Token: lock.Token(), From: time.Now()}
 		h.print()
 		select {
 		case <-time.After(rand.N(maxHold)):

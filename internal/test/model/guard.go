@@ -62,7 +62,7 @@ func (s *Server) checkVote(n int) (abstention []any, floor uint64) {
 // longestTTL returns the longest TTL in ms that an unlisted lock here may have, given the MaxTTL.
 func (s *Server) longestTTL(maxTTL int64) int64 { return s.longestInUse(s.Data.ttls, maxTTL) }
 
-// longestInUse returns the longest TTL in record that is still in use, but at least longest.
+// longestInUse returns the maximum of its argument longest and the TTLs in record that are still in use.
 func (s *Server) longestInUse(record map[int64]int64, longest int64) int64 {
 	for ttl, ends := range record {
 		if ends >= s.nowMillis() {

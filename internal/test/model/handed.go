@@ -47,7 +47,7 @@ func (s *Server) recordHandedKey(receiver agent, key string, ttl time.Duration) 
 	s.Data.handed[owner] = handedKeys{newestFirst: keys, expires: s.nowMillis() + toMillis(ttl)}
 }
 
-// findHandedLock returns the key and its value if the lock was handed over to one of the entries of a Poll.
+// findHandedLock returns the key and its value if the lock was handed off to one of the entries of a Poll.
 func (s *Server) findHandedLock(req protocol.Poll) []any {
 	e, found := s.lookup(req.Key)
 	for _, entry := range req.Entries {

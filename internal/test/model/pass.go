@@ -126,7 +126,7 @@ func (q *queue) findServedAndCompetitor(named queueEntry, slot int) (served stri
 	return served, competitor
 }
 
-// hasTooManyUnconfirmed and recordHandOver mirror unconfirmed.lua.
+// hasTooManyUnconfirmed and recordHandoff mirror unconfirmed.lua.
 func (q *queue) hasTooManyUnconfirmed(a agent, slotCount int, nowMillis int64) bool {
 	state := q.agents[a]
 	sinceFirst := nowMillis - state.expires + toMillis(protocol.PermitConfirmationTimeout)

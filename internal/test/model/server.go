@@ -5,7 +5,7 @@
 // mirror one script or one Lua function, and a test sends the same requests to the model and to the
 // scripts. The model has no eviction policy and no replicas.
 //
-// docs/internals/rules.md defines the terms of the protocol, such as epoch, catch-up and long lock.
+// docs/internals/rules.md specifies the protocol, including epochs, catch-ups and long locks.
 package model
 
 import (
@@ -48,7 +48,7 @@ type Seen struct {
 	Repaired int
 	// Copied counts the long locks that a catch-up has set (R19).
 	Copied int
-	// Passed counts the keys that were handed over to a waiter (R13).
+	// Passed counts the keys that were handed off to a waiter (R13).
 	Passed int
 	// Unknown counts the calls of scripts that the server did not have.
 	Unknown int

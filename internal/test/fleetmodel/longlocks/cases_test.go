@@ -17,8 +17,8 @@ var (
 	renewedAndResumed = behaviour{ttl: long, extensions: []uint8{long}, resumes: true}
 	older             = behaviour{ttl: short, extensions: []uint8{short, long}, older: true}
 
-	handedOver        = behaviour{ttl: long, handoffTTL: short}
-	handedOverByOlder = behaviour{ttl: long, handoffTTL: long}
+	handedOff        = behaviour{ttl: long, handoffTTL: short}
+	handedOffByOlder = behaviour{ttl: long, handoffTTL: long}
 
 	reader             = behaviour{ttl: long, reader: true}
 	renewedReader      = behaviour{ttl: long, extensions: []uint8{long}, reader: true}
@@ -116,10 +116,10 @@ func TestEvictionsAreSafe(t *testing.T) {
 // Handing a long lock to a waiter never causes two holders, and leaves no orphan if the waiter dies.
 func TestHandoffsAreSafe(t *testing.T) {
 	checkFleets(t, noViolation, []fleetCase{
-		{"one node", quick, config{size: 1, clients: clients(handedOver, lease), losses: dataKept, majorityRestarts: true, tombstones: 1}},
-		{"one node, from an older client", quick, config{size: 1, clients: clients(handedOverByOlder, lease), losses: dataKept, majorityRestarts: true, tombstones: 1}},
-		{"no orphan if the waiter dies", quick, config{size: 1, clients: clients(handedOver), losses: dataKept, majorityRestarts: true, releases: reachNone}},
-		{"three nodes", slow, config{clients: clients(handedOver), losses: allDataLost, tombstones: 1}},
+		{"one node", quick, config{size: 1, clients: clients(handedOff, lease), losses: dataKept, majorityRestarts: true, tombstones: 1}},
+		{"one node, from an older client", quick, config{size: 1, clients: clients(handedOffByOlder, lease), losses: dataKept, majorityRestarts: true, tombstones: 1}},
+		{"no orphan if the waiter dies", quick, config{size: 1, clients: clients(handedOff), losses: dataKept, majorityRestarts: true, releases: reachNone}},
+		{"three nodes", slow, config{clients: clients(handedOff), losses: allDataLost, tombstones: 1}},
 	})
 }
 
@@ -127,7 +127,7 @@ func TestHandoffsAreSafe(t *testing.T) {
 func TestTombstonesAreSafe(t *testing.T) {
 	checkFleets(t, noViolation, []fleetCase{
 		{"two long locks", slow, config{clients: clients(lease, lease), losses: allDataLost, tombstones: 1}},
-		{"Resume, won or undone", slow, config{clients: clients(resumed), losses: allDataLost, tombstones: 1}},
+		{"Resume, successful or rolled back", slow, config{clients: clients(resumed), losses: allDataLost, tombstones: 1}},
 		{"Downgrade", slow, config{clients: clients(downgraded), losses: allDataLost, tombstones: 1}},
 		{"no orphan of a missed release, if nodes keep their data", quick, config{clients: clients(lease), losses: dataKept, releases: missOne, tombstones: 1}},
 		{"no orphan of a missed release that has left two tombstones", slow, config{clients: clients(lease), losses: dataLostOrKept, releases: missOne, tombstones: 2}},
@@ -214,7 +214,7 @@ func TestKnownLimitations(t *testing.T) {
 	checkFleets(t, orphan, []fleetCase{
 		{"a missed release of an older client spreads", quick, config{clients: clients(lease), losses: allDataLost, releases: missOne}},
 		{"a missed release spreads if its only tombstone is lost", quick, config{clients: clients(lease), losses: allDataLost, releases: missOne, tombstones: 1}},
-		{"an older client hands over to a waiter that dies", quick, config{size: 1, clients: clients(handedOverByOlder), releases: reachNone}},
+		{"an older client hands off to a waiter that dies", quick, config{size: 1, clients: clients(handedOffByOlder), releases: reachNone}},
 	})
 	checkFleets(t, twoHolders, []fleetCase{
 		{"all nodes that had the lock lose it", quick, config{clients: clients(lease), losses: allDataLost, majorityRestarts: true}},

@@ -140,7 +140,7 @@ func (f *fleet) replaceStep(c, i int) {
 	})
 }
 
-// releaseStep releases v on one node, if the client has given that value up. A value that was handed over may be
+// releaseStep releases v on one node, if the client has given that value up. A value that was handed off may be
 // released at any time, since a late message about it has no receiver.
 func (f *fleet) releaseStep(c, i int, v value) {
 	self := &f.from.clients[c]

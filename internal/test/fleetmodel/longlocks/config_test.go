@@ -109,7 +109,7 @@ const (
 	// missOne is like reachAll, but one node that has the value misses the release.
 	missOne
 
-	// reachNone is for a waiter that dies. Only the value that was handed over to it counts as an orphan.
+	// reachNone is for a waiter that dies. Only the value that was handed off to it counts as an orphan.
 	reachNone
 )
 
