@@ -131,8 +131,8 @@ func TestOldReportIsForgotten(t *testing.T) {
 	require.Equal(t, "master", findMaster(t, finder), "old")
 }
 
-// A partitioned Sentinel is ignored, because its master may have been replaced by one that already votes (R9). Each
-// case is named after the servers that the Sentinel cannot reach.
+// A partitioned Sentinel is ignored, because its master may have been replaced by one that already votes (R9). Each row
+// lists the flags that the Sentinel reports for its peers and for the replicas.
 func TestPartitionedSentinelIsIgnored(t *testing.T) {
 	t.Parallel()
 	const down, disconnected, up = "s_down,slave", "slave,disconnected", "slave"

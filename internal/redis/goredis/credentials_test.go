@@ -48,8 +48,8 @@ func (p *fakeProvider) setPassword(password string) {
 	}
 }
 
-// After a password change, an open connection must authenticate again, because servers close connections whose
-// credentials have expired.
+// After a password change, an open connection must authenticate again. Redis itself would keep the connection, but
+// managed services may close it when its credentials expire.
 func TestNewPasswordReachesTheConnection(t *testing.T) {
 	t.Parallel()
 	p := new(fakeProvider)

@@ -72,7 +72,7 @@ func TestDialSwitchesFromAnUnreachableSentinel(t *testing.T) {
 	}
 }
 
-// waitForConnection retries at a fixed, slow rate, because each attempt affects go-redis's choice of Sentinel.
+// waitForConnection dials every 200 ms until a dial succeeds, and fails the test after 10 s.
 func waitForConnection(t *testing.T, d *dialer) {
 	t.Helper()
 	for limit := time.Now().Add(10 * time.Second); ; time.Sleep(200 * time.Millisecond) {

@@ -21,7 +21,7 @@ func TestFailoverLag(t *testing.T) {
 	f := newRealFixture(t)
 	requireLag := func(f *nodeFixture, expected string) {
 		c := f.client.Connect()
-		defer c.Close(true)
+		defer c.Close(true /* reusable */)
 		lag, err := servercheck.FailoverLag(t.Context(), c)
 		err, permanent := nodeerror.Explain(err)
 		got := outcomeOfValue(lag)

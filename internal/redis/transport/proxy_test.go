@@ -152,8 +152,8 @@ func TestHungLanesAreReportedAsOneOutage(t *testing.T) {
 	})
 }
 
-// Sets, semaphores and shared locks (the value A~1) use several keys. The table shows which of them best effort rejects
-// without sending them, on a cluster and behind a proxy.
+// Multi-locks, semaphores and shared locks (the value A~1) use several keys. The table shows which of them best effort
+// rejects without sending them, on a cluster and behind a proxy.
 func TestRequestsThatNeedTheirKeysOnOneServer(t *testing.T) {
 	t.Parallel()
 	const refused = "unknown config permanent unsent "

@@ -108,8 +108,8 @@ func TestOneFailedBatchOpensTheCircuitOnlyAfterTheStallTimeout(t *testing.T) {
 }
 
 // A renewal may be queued behind any batch, and its lock must not expire on a connection that a firewall has dropped.
-// The node therefore reconnects after a quarter of the shortest unexpired TTL, but waits at least one node timeout.
-// TTLs of up to two node timeouts are ignored.
+// The node therefore reconnects after a quarter of the shortest unexpired TTL. It waits at least one node timeout, and
+// at most three quarters of the stall timeout (3 s here). TTLs of up to two node timeouts are ignored.
 func TestShortestLeaseLimitsTheWaitOnAnOldConnection(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {

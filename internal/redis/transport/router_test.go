@@ -145,6 +145,8 @@ func TestReleaseFollowsItsAcquireAfterTheKeyHasMoved(t *testing.T) {
 	}
 }
 
+// Each row sends a request for the key "a", and then assigns that key to the given master ("" for unknown). The sweep
+// after 1 s closes the old shard only if the key has another master, and no request or release is pending.
 func TestIdleShardIsClosedAfterItsKeyMoves(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -183,7 +185,8 @@ func TestIdleShardIsClosedAfterItsKeyMoves(t *testing.T) {
 	})
 }
 
-// If any shard has worked, WRONGPASS suggests a password rotation, so callers should keep waiting.
+// If any shard has worked, WRONGPASS suggests a password rotation, so callers should keep waiting. firstKey is the key
+// of an earlier successful request, and moved is a key that then moves to the master of "b". Both are optional.
 func TestErrorOfNewShardIsPermanentOnlyIfNoShardHasWorked(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ firstKey, moved, result string }{

@@ -52,6 +52,8 @@ func TestUserWithoutChannelPermissionsDoesNotSubscribe(t *testing.T) {
 	})
 }
 
+// The same message is published before and after the echo, and only the second copy is delivered. Malformed text is
+// ignored.
 func TestMessagesCountOnlyAfterTheEcho(t *testing.T) {
 	t.Parallel()
 	runWithFakes(t, "peer client=slot", func(f *fakeFixture) {

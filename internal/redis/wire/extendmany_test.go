@@ -11,7 +11,7 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-// extendMany returns a request that extends keys[i], held with writerValue, by ttls[i].
+// extendMany returns a request that extends keys[i], held with writerValue, to a TTL of ttls[i].
 func extendMany(repair bool, keys []string, ttls ...time.Duration) *protocol.Request {
 	many := protocol.ExtendMany{Repair: repair}
 	for i, key := range keys {
@@ -47,9 +47,9 @@ func TestExtendManySendsTTLsOnlyIfTheyDiffer(t *testing.T) {
 	require.Equal(t, "TTL of repairs", extendMany(true, keys, time.Second, time.Minute).TTL, time.Minute)
 }
 
-// The request extends three keys by 30 min, 1 h and lastTTL. The outer keys have 10 min left, and k does not exist. A
+// The request extends three keys to 30 min, 1 h and lastTTL. The outer keys have 10 min left, and k does not exist. A
 // TTL above the MaxTTL of 2 h makes a long lock. effects lists each key's remaining minutes, the number of listed long
-// locks, and the TTLs in ms recorded in redlock:ttls.
+// locks, and the TTLs in ms that redlock:ttls records for ordinary locks.
 func TestExtendManyTreatsEachKeyByItsOwnTTL(t *testing.T) {
 	t.Parallel()
 	f := newScriptFixture(t)

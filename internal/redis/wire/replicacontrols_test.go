@@ -21,8 +21,8 @@ func promoteWithStuckSync(old *master) *master {
 }
 
 // Each scenario runs twice and returns a master that must eventually vote. With the original scripts, two masters never
-// grant locks within one TTL of each other. With the patch that disables the rule, they must. A "break" is a period in
-// which a master may have had too few replicas, allowing another to vote.
+// grant locks within one TTL of each other. With the patch that disables the rule, that violation must occur. A "break"
+// is a period in which a master may have had too few replicas, allowing another to vote.
 func TestEachRuleOfReplicasIsNeeded(t *testing.T) {
 	t.Parallel()
 	server := newScriptServer(t)

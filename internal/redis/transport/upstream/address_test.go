@@ -24,7 +24,7 @@ func TestServerBelongsToOneNodeAtATime(t *testing.T) {
 		require.ErrorIs(t, second.connect(), nodeerror.ErrDuplicate)
 		first.requireReconnects()
 
-		conn.Close(false)
+		conn.Close(false /* reusable */)
 		advanceClock(2 * nodeTimeout)
 		conn = second.mustConnect()
 		require.Equal(t, "time since the takeover", time.Since(conn.ServerIdentifiedAt()), 0)

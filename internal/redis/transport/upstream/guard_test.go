@@ -33,7 +33,7 @@ func TestFirstHandshakeSendsSourceOnlyIfScriptIsMissing(t *testing.T) {
 func TestHandshakeAfterRestartSendsSourceImmediately(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t, config{options: Options{Rules: guarded}}, newMaster("a"))
-		f.mustConnect().Close(false)
+		f.mustConnect().Close(false /* reusable */)
 		f.client.admitCommands = nil
 
 		f.client.routeTo(newMaster("b").withoutScripts())
