@@ -116,7 +116,7 @@ func TestNodeThatVotesAgainWakesTheWaiters(t *testing.T) {
 		f.onNodeStateChange(0, "a", node.ErrQuarantine)
 		f.onNodeStateChange(0, "a", nil)
 		<-returned
-		f.assertEvents(fmt.Sprintf("[0s node down an unresponsive 0s node quarantined a %v 0s node up a <nil>]", node.ErrQuarantine))
+		f.assertEvents(fmt.Sprintf("[0s node down a silent 0s node quarantined a %v 0s node up a <nil>]", node.ErrQuarantine))
 	})
 }
 
