@@ -31,7 +31,7 @@ type scenarioRunner struct {
 func (r *scenarioRunner) act(s *scenario.Step) {
 	verb := s.OneOf("round", "node", "abandon")
 	if (verb == "round") != (r.round == nil) {
-		s.Fatalf(`a scene has one "round" action, which comes first`)
+		s.Fatalf(`a scenario has one "round" action, which comes first`)
 	}
 	switch verb {
 	case "round":

@@ -45,7 +45,7 @@ func IsBrokenConnection(err error) bool {
 		return false
 	}
 	if errors.Is(err, syscall.ETIMEDOUT) {
-		return true // The kernel has given up on the connection, which is no timeout of the request.
+		return true // The kernel has given up on the connection, which is not a request timeout.
 	}
 	explained, permanent := Explain(err)
 	return !permanent && !errors.Is(explained, ErrTimeout)

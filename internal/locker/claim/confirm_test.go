@@ -37,7 +37,8 @@ func TestWonBidIsUsableWithinItsValidityAndTheQuarantine(t *testing.T) {
 	}
 }
 
-func TestOutageRequiresAnUnreachableMajority(t *testing.T) {
+// A node that times out or rejects the password is unusable. A node that denies only this request is not.
+func TestOutageRequiresAMajorityOfUnusableNodes(t *testing.T) {
 	for replies, want := range map[string]bool{"SSG": true, "WWG": true, "PPS": false, "RGS": false} {
 		runWithNodes(t, replies, 3, func(f *fixture) {
 			bid := f.sendBid(protocol.Acquire{TTL: shortTTL}.Request())

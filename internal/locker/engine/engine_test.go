@@ -109,6 +109,7 @@ func TestUnreleasedErrorHasTheFirstReasonOfEachNode(t *testing.T) {
 	})
 }
 
+// Node a goes down, is quarantined, and then votes again. Each event reads "time kind node error".
 func TestNodeThatVotesAgainWakesTheWaiters(t *testing.T) {
 	runWithEngine(t, func(f *fixture) {
 		returned := f.group.Admission.NodeReturned()

@@ -37,8 +37,8 @@ func TestBootstrapErrorSuggestsForceOnlyWhereItHelps(t *testing.T) {
 }
 
 // Bootstrap reads the state of each node (Survey), and then lets the node vote without a quarantine (Vouch). The Vouch
-// request carries the node's identity, a token floor above the fastest clock, and a deadline, which is allowance after
-// the start of the call.
+// request carries the node's identity, a token floor above the fastest clock, and a deadline. allowance is the expected
+// time from the start of the call to that deadline.
 func TestVouchRequestIsDerivedFromTheSurvey(t *testing.T) {
 	for name, c := range map[string]struct {
 		force                 bool

@@ -138,7 +138,7 @@ type stubFleet struct {
 	requestCount int
 	// lostRequest is the number of a request that gets no answer, counted from 1 across all nodes.
 	lostRequest int
-	// before, if set, is called before a node answers.
+	// beforeReply, if set, is called before a node answers.
 	beforeReply func(n *stubNode, req node.Request)
 }
 

@@ -78,8 +78,8 @@ type sentRequest struct {
 	at time.Duration
 }
 
-// fixture is a Locker and its only node, which replies according to a policy. The drift allowance is only the fixed 2
-// ms, so a 10 s lock is valid for 9.998 s. Retries are one second apart.
+// fixture is a Locker and its only node, which replies according to a policy. The drift allowance is only the fixed
+// 2 ms, so a 10 s lock is valid for 9.998 s. Retries are one second apart.
 type fixture struct {
 	*testing.T
 	locker *redlock.Locker

@@ -62,11 +62,11 @@ func newGrantingLocker(tb testing.TB, releaseDelay time.Duration, opts ...redloc
 func internalsOf(locker *redlock.Locker) *acquire.Acquirer { return opaque.Pointer(locker).Acquirer() }
 
 func mustLockHandle(tb testing.TB, locker *redlock.Locker) *held.Handle {
-	handle, err := locker.TryLock(context.Background(), "x")
+	lock, err := locker.TryLock(context.Background(), "x")
 	if err != nil {
 		tb.Fatal(err)
 	}
-	return opaque.Value(handle)
+	return opaque.Value(lock)
 }
 
 // A claim may be released while a request that sets its value is being given to the nodes. The release must
@@ -169,9 +169,9 @@ func TestAcquireRacingWithCloseReturnsErrClosed(t *testing.T) {
 		}))
 		parts := internalsOf(locker)
 		nodes[2].before = func(node.Request) { parts.Group.Closing = closed }
-		handle, err := locker.TryLock(t.Context(), "x")
-		if unreleased := len(parts.Claims.Tracked()); handle != nil || err != redlock.ErrClosed || unreleased != 0 {
-			t.Fatalf("lock %v, error %v, %d claims not released", handle, err, unreleased)
+		lock, err := locker.TryLock(t.Context(), "x")
+		if unreleased := len(parts.Claims.Tracked()); lock != nil || err != redlock.ErrClosed || unreleased != 0 {
+			t.Fatalf("lock %v, error %v, %d claims not released", lock, err, unreleased)
 		}
 	}
 }

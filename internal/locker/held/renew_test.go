@@ -67,8 +67,8 @@ func TestLateExtendLeavesHalfOfTheValidityForAnotherAttempt(t *testing.T) {
 	})
 }
 
-// Every reply takes a second, by which time the extension has expired. An extension within two node timeouts gives up
-// after ten rounds. A longer one retries until its context expires.
+// Every reply takes a second, by which time the extension has expired. ExtendFor gives up after ten rounds if the
+// requested TTL is at most two node timeouts. With a longer TTL, it retries until its context expires.
 func TestExtendGivesUpOnLateRoundsOnlyForVeryShortTTL(t *testing.T) {
 	for extension, want := range map[time.Duration]int{100 * ms: 10, 600 * ms: 12} {
 		runWithLocker(t, extension.String(), func(f *fixture) {

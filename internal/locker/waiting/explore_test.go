@@ -81,19 +81,18 @@ func (c deviationPlan) chooser(further *[]choice) func([]*deviation) *deviation 
 	}
 }
 
-// explore runs a plan, and every extension of it with at most more additional deviations. It stops at the first
-// failure.
-func explore(t *testing.T, actions string, c deviationPlan, more int) (runs int) {
+// explore runs a plan, and every extension of it with up to depth additional deviations. It stops at the first failure.
+func explore(t *testing.T, actions string, c deviationPlan, depth int) (runs int) {
 	var further []choice
 	if runToEnd(actions, c.chooser(&further), nil) != nil {
 		reportFailure(t, actions, c.chooser(&further))
 	}
 	runs = 1
 	for _, next := range further {
-		if more == 0 || t.Failed() {
+		if depth == 0 || t.Failed() {
 			break
 		}
-		runs += explore(t, actions, append(c[:len(c):len(c)], next), more-1)
+		runs += explore(t, actions, append(c[:len(c):len(c)], next), depth-1)
 	}
 	return runs
 }

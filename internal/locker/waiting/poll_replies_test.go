@@ -56,8 +56,9 @@ func (l *loneWaiter) hasTurn() bool {
 }
 
 // Node 0 reports a free lock in the first poll, and node 1 in the second. They form a majority only if the report of
-// node 0 survives its failure in the second poll.
-func TestFailedPollDiscardsNodeViewUnlessNeverSent(t *testing.T) {
+// node 0 survives its failure in the second poll. A withdrawn request is one that a slow node skipped because the other
+// nodes had already answered.
+func TestFailedPollDiscardsNodeViewUnlessWithdrawn(t *testing.T) {
 	for err, wantTurn := range map[error]bool{errors.New("no answer"): false, node.ErrWithdrawn: true} {
 		l := newLoneWaiter(t)
 		l.nextPoll(freeReply, heldReply, heldReply)

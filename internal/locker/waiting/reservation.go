@@ -115,7 +115,8 @@ func (m *Machine) endReservation(c *Call) {
 }
 
 // growReservation lengthens the next reservation of a set whose reservation was in vain. Only that of a Fair set has no
-// limit. A holder that takes its next name before it releases the last would otherwise be stopped forever longer.
+// limit. A holder that acquires its next lock before it releases the previous one would otherwise be blocked for
+// increasingly long periods.
 func (m *Machine) growReservation(c *Call) {
 	switch {
 	case c.Fair:

@@ -66,8 +66,7 @@ func ParseCommand(words []any) (command Command, ok bool) {
 // ReceiptOf returns the Receipt of a command that [ParseCommand] accepts.
 func ReceiptOf(words []any) Receipt { return Receipt(wordToNumber(words[len(words)-1])) }
 
-// WithoutReceipt takes any Receipt out of the result for one request, unchecked. It is for applications that watch the
-// wire.
+// WithoutReceipt takes any Receipt out of the result for one request, unchecked. It is for tools that inspect traffic.
 func WithoutReceipt(result Result) Result {
 	if isReceipt(result.Value) {
 		result.Value = usualGrant{}

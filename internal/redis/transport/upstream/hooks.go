@@ -1,6 +1,6 @@
 package upstream
 
-// This file has what a node does about the hooks of the application's client.
+// This file handles the hooks of the application's client.
 //
 // go-redis has no option for a key prefix, so applications add a hook for that. It sees only the keys that a command
 // declares, but scripts derive further keys, and name keys in their results and messages. So the first handshake finds
