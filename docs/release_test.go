@@ -81,7 +81,7 @@ func TestImportedModulesRequireTheOldestGoRedis(t *testing.T) {
 	}
 }
 
-// Each example GitHub workflow has only known fields, read-only access to the repository, and a timeout for each job.
+// Each example GitHub workflow has only known fields, the permission "contents: read", and a timeout for each job.
 // It uses the same versions of actions as this repository's CI.
 func TestExampleWorkflows(t *testing.T) {
 	ciWorkflow := mustReadFile(t, ".github/workflows/ci.yml")

@@ -96,8 +96,8 @@ type externalServer struct {
 	clientProxy   *proxy
 	// running is false while a kill is being simulated.
 	running atomic.Bool
-	// untilKill is the context of the proxy's dials, and endDials cancels it. Start sets both before the proxy accepts
-	// a client.
+	// untilKill is the context of the proxy's dials, and cancelDials cancels it. Start sets both before the proxy
+	// accepts a client.
 	untilKill   context.Context
 	cancelDials context.CancelFunc
 }

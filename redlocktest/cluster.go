@@ -154,7 +154,7 @@ func (c *Cluster) ReplicasOf(master *ClusterServer) []*ClusterServer {
 //
 //   - They agree on all hash slot assignments and roles.
 //   - They report cluster_state:ok and do not flag each other as failing.
-//   - They include a master forevery hash slot, and each master's replicas are in sync.
+//   - They include a master for every hash slot, and each master's replicas are in sync.
 //
 // On success, the replicas have received all writes made to their master before the call. AwaitHealthy times out after
 // one minute plus four times cluster-node-timeout, and returns an error describing the unmet condition.

@@ -64,7 +64,7 @@ func TestPowerLoss(t *testing.T) {
 }
 
 // writeUntilPowerLoss appends 1, 2, 3 … to a list while it runs the steps, and then calls PowerLoss. It returns the
-// number of writes acknowledged after the early steps, acknowledged in total, and present after a restart.
+// number of writes acknowledged by the end of the early steps, acknowledged in total, and present after a restart.
 func writeUntilPowerLoss(fx *fixture, early, late string) (durable, acked, kept int64) {
 	fx.requireSteps("RestartEmpty")
 	var last atomic.Int64

@@ -209,7 +209,8 @@ func (fx *fixture) useRawConnection(name string, step *scenario.Step) error {
 	return err
 }
 
-// checkConnState returns an error unless a read shows that a connection is "silent", "closed" or "reset".
+// checkConnState returns an error unless a read shows that a connection is "silent", "closed" or "reset". A reset
+// connection also counts as closed.
 func checkConnState(c net.Conn, state string) error {
 	if state == "silent" {
 		_ = c.SetDeadline(time.Now().Add(200 * time.Millisecond))

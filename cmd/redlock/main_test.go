@@ -13,7 +13,8 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// Bench measures every row and leaves no keys behind, even if the replies to a release are lost.
+// Bench measures every row and leaves no keys behind, even if a release is unconfirmed. The test drops the replies to
+// the release of the lock "first", which bench acquires before it starts measuring.
 func TestBench(t *testing.T) {
 	t.Parallel()
 	s := newScript(t, nil)

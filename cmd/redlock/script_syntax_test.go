@@ -18,7 +18,7 @@ const (
 )
 
 // argumentSyntax maps each command of the script language, except redlock, to a regular expression for its
-// arguments. A mistyped argument must fail the script, or the session would test something else than it says.
+// arguments. A mistyped argument must fail the script, or the session would test something other than it claims.
 var argumentSyntax = map[string]string{
 	"nodes":     `[1-9]( (embedded|processes|password|faketime|tapped|durable|service|dragonfly|new))*`,
 	"node":      `[1-9]+ (killed|paused|freezing|restarted|emptied|(delayed|ahead) ` + durationArg + `|[A-Z]+( \S+)*)`,

@@ -153,7 +153,7 @@ func (s *script) expand(text string) string {
 // command is a parsed command line of a script.
 type command struct {
 	words []string
-	// retry is true for a line that begins with "until", which is repeated until its output is right.
+	// retry is true for a line that begins with "until", which is repeated until its output matches.
 	retry bool
 	// jsonFields are the fields after "| json", which are printed in place of the whole output.
 	jsonFields []string
@@ -187,6 +187,7 @@ func (s *script) requireOutput(line, want string) {
 	if err != nil {
 		s.t.Fatalf("$ %s\n%v", line, err)
 	}
+	// Scripts insert characters into the password "hunter2", so each half is checked. The last two are demo violations.
 	forbidden := []string{"hun", "ter2", "wrong4711", "OVERLAP", "TOKEN: w"}
 	if !slices.Contains(cmd.words, "--values") {
 		forbidden = append(forbidden, s.secretValues...)

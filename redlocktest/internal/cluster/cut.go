@@ -46,7 +46,7 @@ func (a *Admin) isCut(id string) bool {
 // replicationUser returns the ACL user with which the member authenticates to its master.
 func (m *Member) replicationUser() string { return fmt.Sprint("redlocktest-replica-", m.Index) }
 
-// applyCuts allows a member to replicate from m only if neither is partitioned and its replication is not cut.
+// applyCuts allows a member to replicate from m unless a partition or a replication cut separates the two.
 func (m *Member) applyCuts() error {
 	m.cutsMu.Lock()
 	defer m.cutsMu.Unlock()

@@ -73,7 +73,8 @@ func (a *Admin) views() []view {
 	return views
 }
 
-// mostReported returns the member whose ID answer returns for the most views, or nil if no member has that ID.
+// mostReported calls answer on each view. It returns the member whose ID is the most frequent result, or nil if no
+// member has that ID.
 func (a *Admin) mostReported(views []view, answer func(view) string) *Member {
 	counts := map[string]int{}
 	var winner string

@@ -64,7 +64,7 @@ func requireResult(t *testing.T, wantStatus int, wantText string, args ...string
 	}
 }
 
-// A single slow handoff is only a warning by default. It fails a replay, a recheck and a run with --strict.
+// A single slow handoff is only a warning by default. It fails a run with --strict, and any replay or recheck.
 func TestOnlyADefaultRunAcceptsAMinorDelay(t *testing.T) {
 	plan, err := fault.ParsePlan("tier sim\nnodes 3\nclients 2\nnames 1\nttl 1s\nmaxttl 1s\nduration 1m")
 	if err != nil {

@@ -144,7 +144,7 @@ func (r *fleetReport) describeWaitForQuorum(fleet []*nodeReport, counted outcome
 	if wait, known := timeUntilVotesReturn(fleet, counted.Majority-counted.Voting); known {
 		length := display.Duration(wait)
 		if r.hasVoters() {
-			length += " at most" // A roll call may end the lag.
+			length += " at most" // A roll call may end the failover lag early (docs/internals/rules.md#roll-call).
 		}
 		return fmt.Sprintf("locks cannot be acquired for another %s because nodes are quarantined "+
 			"(%s)%s", length, votes, advice)

@@ -121,7 +121,7 @@ func (r *fleetReport) addWarningOfNextQuarantine(n *nodeReport, cause string) {
 	}
 	length := (r.quarantineWithoutLag() + n.failoverLag()).String()
 	if n.Voter != nil {
-		length = "up to " + length // A roll call may end the lag.
+		length = "up to " + length // A roll call may end the failover lag early (docs/internals/rules.md#roll-call).
 	}
 	r.addFinding(warning, n, "the node %s since it was last used. A quarantine of %s starts with the next lock request",
 		cause, length)

@@ -63,7 +63,7 @@ func (c *Command) shutDown(lockers *groups.Groups, limit time.Duration, received
 	}
 }
 
-// warnOfUnreleased tells the user which long locks may stay locked, and how to free them.
+// warnOfUnreleased tells the user which long locks may remain held, and how to release them.
 func (c *Command) warnOfUnreleased(lockers *groups.Groups, unreleased []string, notices chan<- string) {
 	if len(unreleased) == 0 || !c.hasLongTTL(lockers) {
 		return
