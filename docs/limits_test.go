@@ -83,23 +83,23 @@ func TestLimitsOfTheLibrary(t *testing.T) {
 // The documented limits of chaos plans and histories match the constants. The packages that define the constants test
 // that they are enforced.
 func TestLimitsOfPlansAndHistories(t *testing.T) {
-	load := fmt.Sprintf("%s; %s on the tier `sim`, %s", withCommas(fault.MaxLoad), withCommas(fault.MaxSimLoad), withCommas(fault.MaxStackLoad))
+	load := fmt.Sprintf("%s; %s on `sim`, %s", withCommas(fault.MaxLoad), withCommas(fault.MaxSimLoad), withCommas(fault.MaxStackLoad))
 	for input, limit := range map[string]string{
-		"`chaos --nodes`":           fmt.Sprint(fault.MaxNodes, " nodes"),
-		"a plan":                    fmt.Sprint(fault.MaxPlanSize>>20, " MiB"),
-		"a line of a plan":          fmt.Sprint(fault.MaxLineSize>>10, " KiB"),
-		"`nodes`, `Config.Size`":    "1 to " + withCommas(fault.MaxNodes),
-		"`clients`":                 "1 to " + withCommas(fault.MaxClients) + "; " + withCommas(fault.MaxProcesses),
-		"`permits`":                 "0 to " + withCommas(fault.MaxPermits),
-		"`names`":                   "1 to " + withCommas(fault.MaxNames),
-		"`ttl`, `Config.TTL`":       fmt.Sprintf("%d ms to %.0f h", fault.ShortestTTL.Milliseconds(), fault.LongestTTL.Hours()),
-		"`maxttl`, `minquarantine`": withCommas(fault.MaxTTLRatio) + " times",
-		"`duration`, `rest`, each time in a `fault`": fmt.Sprintf("%.0f days", fault.MaxDuration.Hours()/24),
-		"`nodes` × `clients` × `duration` / `ttl`":   load,
-		"faults of a plan":                           withCommas(fault.MaxFaults),
-		"a history":                                  fmt.Sprint(history.MaxFileSize>>20, " MiB"),
-		"records of a history":                       withCommas(history.MaxRecords) + ", of which " + withCommas(fault.MaxFaults),
-		"a line of a history":                        fmt.Sprintf("%d MiB, and %d nodes", history.MaxLineSize>>20, fault.MaxNodes),
+		"`chaos --nodes`":                 fmt.Sprint(fault.MaxNodes, " nodes"),
+		"Plan file":                       fmt.Sprint(fault.MaxPlanSize>>20, " MiB"),
+		"Plan line":                       fmt.Sprint(fault.MaxLineSize>>10, " KiB"),
+		"`nodes`, `Config.Size`":          "1 to " + withCommas(fault.MaxNodes),
+		"`clients`":                       "1 to " + withCommas(fault.MaxClients) + "; " + withCommas(fault.MaxProcesses),
+		"`permits`":                       "0 to " + withCommas(fault.MaxPermits),
+		"`names`":                         "1 to " + withCommas(fault.MaxNames),
+		"`ttl`, `Config.TTL`":             fmt.Sprintf("%d ms to %.0f h", fault.ShortestTTL.Milliseconds(), fault.LongestTTL.Hours()),
+		"`maxttl`, `minquarantine`":       withCommas(fault.MaxTTLRatio) + " times",
+		"`duration`, `rest`, fault times": fmt.Sprintf("%.0f days", fault.MaxDuration.Hours()/24),
+		"`nodes` × `clients` × `duration` / `ttl`": load,
+		"Faults per plan":     withCommas(fault.MaxFaults),
+		"History file":        fmt.Sprint(history.MaxFileSize>>20, " MiB"),
+		"Records per history": withCommas(history.MaxRecords) + ", of which " + withCommas(fault.MaxFaults),
+		"History line":        fmt.Sprintf("%d MiB, and %d nodes", history.MaxLineSize>>20, fault.MaxNodes),
 	} {
 		assertLimitDocumented(t, "docs/internals/chaos.md", input, limit)
 	}
