@@ -1,5 +1,5 @@
-# Every module, and the actions of the workflows. What only tests and tools need comes together.
-# The modules that users import keep the oldest go-redis that works. .ci/run also tests the one of bench.
+# Dependabot updates every module and the workflow actions, and groups the dependencies of tests and tools.
+# The modules that users import keep the oldest go-redis that works. .ci/run also tests the version in bench.
 version: 2
 updates:
   - package-ecosystem: gomod
@@ -35,7 +35,7 @@ updates:
     groups:
       all:
         patterns: ["*"]
-    ignore: # With the go-redis of the library, the gate need not compile the library once more.
+    ignore: # Using the same go-redis as the library saves CI from compiling the library again.
       - dependency-name: github.com/redis/go-redis/*
   - package-ecosystem: github-actions
     directory: /

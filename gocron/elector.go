@@ -39,7 +39,7 @@ type Elector struct {
 // NewElector creates an Elector. name is the lock name and must be the same on all hosts. NewElector returns
 // [redlock.ErrConfig] if it is not a valid lock name.
 func NewElector(locks *redlock.Locker, name string) (*Elector, error) {
-	if err := prepare(locks, name); err != nil {
+	if err := checkConfig(locks, name); err != nil {
 		return nil, err
 	}
 	// Check for a leader now, because the nodes may lose their data before the first job is due.

@@ -59,7 +59,7 @@ func NewLocker(locks *redlock.Locker, hold time.Duration) (*Locker, error) {
 	if hold <= time.Millisecond { // The caller probably omitted the unit.
 		return nil, fmt.Errorf("%w: hold %v: must be greater than 1ms", redlock.ErrConfig, hold)
 	}
-	if err := prepare(locks, "gocron"); err != nil {
+	if err := checkConfig(locks, "gocron"); err != nil {
 		return nil, err
 	}
 	return &Locker{locks: locks, hold: hold, longestQuarantine: defaultLongestQuarantine}, nil
@@ -78,12 +78,12 @@ func NewLocker(locks *redlock.Locker, hold time.Duration) (*Locker, error) {
 func (l *Locker) Lock(ctx context.Context, name string) (gocron.Lock, error) {
 	// Older versions acquire these two locks in this order. With a different order, an old and a new host could acquire
 	// one lock each, and both would skip the run.
-	started, err := l.take(ctx, name+"/started", l.hold)
+	started, err := l.acquire(ctx, name+"/started", l.hold)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = started.Unlock(context.WithoutCancel(ctx)) }()
-	k, err := l.take(ctx, name, 0)
+	k, err := l.acquire(ctx, name, 0)
 	if err != nil { // For example, the previous run is still in progress.
 		started.SetMinHold(0) // A run that was skipped must not delay the next.
 		return nil, err
@@ -91,9 +91,9 @@ func (l *Locker) Lock(ctx context.Context, name string) (gocron.Lock, error) {
 	return k, nil
 }
 
-// take tries to acquire a lock with the given MinHold, retrying until the outcome is final or the time limit is
+// acquire tries to acquire a lock with the given MinHold, retrying until the outcome is final or the time limit is
 // reached.
-func (l *Locker) take(ctx context.Context, name string, minHold time.Duration) (*redlock.Lock, error) {
+func (l *Locker) acquire(ctx context.Context, name string, minHold time.Duration) (*redlock.Lock, error) {
 	// A host that was still retrying after the hold had expired would repeat the run.
 	patience := min(l.hold, l.locks.MaxTTL()) / 2
 	return retry(ctx, patience, func() outcome { return attempt(ctx, l.locks, name, minHold, l.longestQuarantine) })

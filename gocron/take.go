@@ -24,7 +24,7 @@ type outcome struct {
 //
 // If nodes are quarantined for at most longestQuarantine, attempt waits for them.
 func attempt(ctx context.Context, locks *redlock.Locker, name string, hold, longestQuarantine time.Duration) outcome {
-	options := []redlock.LockOption{host(), redlock.Wait(time.Nanosecond), redlock.MinHold(hold)}
+	options := []redlock.LockOption{hostnameMeta(), redlock.Wait(time.Nanosecond), redlock.MinHold(hold)}
 	lock, err := locks.TryLock(ctx, name, options...)
 	if wait := timeToWaitOut(err, longestQuarantine); wait > 0 {
 		lock, err = locks.TryLock(ctx, name, append(options, redlock.WaitForNodes(wait))...)
@@ -58,31 +58,31 @@ func retry(ctx context.Context, patience time.Duration, try func() outcome) (*re
 	}
 }
 
-// prepare detects an invalid name or configuration at startup, because gocron does not report such errors by default.
+// checkConfig detects an invalid name or configuration at startup, because gocron does not report such errors by default.
 // It inspects name, and briefly acquires "<name>/prepare".
-func prepare(locks *redlock.Locker, name string) error {
+func checkConfig(locks *redlock.Locker, name string) error {
 	ctx := context.Background()
 	_, err := locks.Inspect(ctx, name)
-	if err == nil || passes(err) {
+	if err == nil || isTransient(err) {
 		var k *redlock.Lock
 		if k, err = locks.TryLock(ctx, name+"/prepare"); err == nil {
 			_ = k.Unlock(ctx)
 		}
 	}
-	if passes(err) {
+	if isTransient(err) {
 		return nil
 	}
 	return err
 }
 
-// passes reports whether err may be transient. Checking for redlock.ErrConfig instead would be wrong, because err also
+// isTransient reports whether err may be transient. Checking for redlock.ErrConfig instead would be wrong, because err also
 // matches it when only a single node is misconfigured.
-func passes(err error) bool {
+func isTransient(err error) bool {
 	return errors.Is(err, redlock.ErrHeld) || errors.Is(err, redlock.ErrNoQuorum)
 }
 
-// host stores the host name in the lock's metadata, so that redlock inspect shows where a job is running.
-func host() redlock.LockOption {
+// hostnameMeta stores the host name in the lock's metadata, so that redlock inspect shows where a job is running.
+func hostnameMeta() redlock.LockOption {
 	name, _ := os.Hostname()
 	return redlock.Meta(name)
 }

@@ -27,10 +27,10 @@ type meters struct {
 	nodeEvents                          metric.Int64Counter
 }
 
-// These are histogram bucket boundaries in seconds: rounds for round trips, and spells for wait and hold times.
+// These are the histogram bucket boundaries, in seconds. Wait and hold times use durationBuckets.
 var (
-	rounds = []float64{.0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10}
-	spells = []float64{.001, .005, .01, .05, .1, .5, 1, 5, 10, 30, 60, 300, 1800, 7200}
+	roundTripBuckets = []float64{.0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10}
+	durationBuckets  = []float64{.001, .005, .01, .05, .1, .5, 1, 5, 10, 30, 60, 300, 1800, 7200}
 )
 
 func (m *meters) make(meter metric.Meter, nodes metric.Int64Callback) error {
@@ -50,11 +50,11 @@ func (m *meters) make(meter metric.Meter, nodes metric.Int64Callback) error {
 		*c, err = meter.Int64Counter(name, metric.WithUnit(unit), metric.WithDescription(description))
 		errs = append(errs, err)
 	}
-	histogram(&m.acquire, "redlock.acquire.duration", "Duration of lock acquisition calls, including time spent waiting.", spells)
-	histogram(&m.wait, "redlock.wait.duration", "Time spent waiting for a lock.", spells)
-	histogram(&m.renew, "redlock.renew.duration", "Duration of attempts to renew or extend a lock.", rounds)
-	histogram(&m.release, "redlock.release.duration", "Duration of Unlock calls.", rounds)
-	histogram(&m.held, "redlock.lock.duration", "Time from acquisition until a lock is released, lost or detached.", spells)
+	histogram(&m.acquire, "redlock.acquire.duration", "Duration of lock acquisition calls, including time spent waiting.", durationBuckets)
+	histogram(&m.wait, "redlock.wait.duration", "Time spent waiting for a lock.", durationBuckets)
+	histogram(&m.renew, "redlock.renew.duration", "Duration of attempts to renew or extend a lock.", roundTripBuckets)
+	histogram(&m.release, "redlock.release.duration", "Duration of Unlock calls.", roundTripBuckets)
+	histogram(&m.held, "redlock.lock.duration", "Time from acquisition until a lock is released, lost or detached.", durationBuckets)
 	updown(&m.acquiring, "redlock.acquire.active", "{call}", "Number of lock acquisition calls in progress.")
 	updown(&m.waiting, "redlock.wait.active", "{call}", "Number of calls waiting for a lock.")
 	updown(&m.holding, "redlock.lock.active", "{lock}", "Number of locks currently held.")
@@ -73,7 +73,7 @@ func (o *observer) labels(e redlock.Event) []attribute.KeyValue {
 	if o.names == nil {
 		return nil
 	}
-	return []attribute.KeyValue{nameKey.String(valid(o.names(e.Name)))}
+	return []attribute.KeyValue{nameKey.String(toValidUTF8(o.names(e.Name)))}
 }
 
 // count updates the metrics for a lock event.
@@ -121,15 +121,15 @@ func (m *meters) count(ctx context.Context, e redlock.Event, labels []attribute.
 	case redlock.LockDetached:
 		over("detached")
 	case redlock.ReleaseEnded:
-		if !closed(e) { // A release by Close has no Unlock call to measure.
+		if !releasedByClose(e) { // A release by Close has no Unlock call to measure.
 			took(m.release, e.Duration)
 		}
 		over("released")
 	}
 }
 
-// closed reports whether the lock was released by Close.
-func closed(e redlock.Event) bool { return errors.Is(e.Err, redlock.ErrClosed) }
+// releasedByClose reports whether the lock was released by Close.
+func releasedByClose(e redlock.Event) bool { return errors.Is(e.Err, redlock.ErrClosed) }
 
 func (m *meters) countNode(ctx context.Context, e redlock.Event) {
 	what := map[redlock.EventKind]string{
@@ -145,8 +145,8 @@ func (m *meters) countNode(ctx context.Context, e redlock.Event) {
 	}
 }
 
-// hear updates the recorded state of a node from an event.
-func (o *observer) hear(e redlock.Event) {
+// updateNode updates the recorded state of a node from an event.
+func (o *observer) updateNode(e redlock.Event) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	n := o.nodes[e.Node]

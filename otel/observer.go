@@ -119,8 +119,8 @@ func (o *observer) observe(ctx context.Context, e redlock.Event) {
 	switch e.Kind {
 	case redlock.NodeAdded, redlock.NodeRemoved, redlock.NodeDown, redlock.NodeUp, redlock.NodeQuarantined, redlock.NodeSettled,
 		redlock.NodeMayEvict, redlock.NodeGuardBypassed, redlock.NodeHasReplicas, redlock.ReleaseAbandoned:
-		e.Node = valid(e.Node)
-		o.hear(e)
+		e.Node = toValidUTF8(e.Node)
+		o.updateNode(e)
 		o.countNode(ctx, e)
 	case redlock.OverloadStarted:
 		o.overloaded.Add(ctx, 1)
@@ -135,8 +135,8 @@ func (o *observer) observe(ctx context.Context, e redlock.Event) {
 	}
 }
 
-// valid replaces invalid UTF-8, which would make an OTLP exporter drop the whole batch.
-func valid(text string) string { return strings.ToValidUTF8(text, "\uFFFD") }
+// toValidUTF8 replaces invalid UTF-8, which would make an OTLP exporter drop the whole batch.
+func toValidUTF8(text string) string { return strings.ToValidUTF8(text, "\uFFFD") }
 
 // errorType returns the error.type attribute for err. The most informative class comes first, because an error can
 // match several: a cancelled wait also matches the reason for waiting, such as ErrHeld.

@@ -19,7 +19,7 @@ const (
 // trace starts, updates or ends the span for a lock event.
 func (o *observer) trace(ctx context.Context, e redlock.Event) {
 	if e.Kind == redlock.AcquireStarted {
-		_, span := o.tracer.Start(ctx, "redlock.acquire", trace.WithAttributes(nameKey.String(valid(e.Name))))
+		_, span := o.tracer.Start(ctx, "redlock.acquire", trace.WithAttributes(nameKey.String(toValidUTF8(e.Name))))
 		caller := copyTraceContext(ctx)
 		o.mu.Lock()
 		defer o.mu.Unlock()
@@ -33,7 +33,7 @@ func (o *observer) trace(ctx context.Context, e redlock.Event) {
 	}
 	switch e.Kind {
 	case redlock.WaitStarted:
-		_, r.wait = o.tracer.Start(trace.ContextWithSpan(ctx, r.acquire), "redlock.wait", trace.WithAttributes(nameKey.String(valid(e.Name))))
+		_, r.wait = o.tracer.Start(trace.ContextWithSpan(ctx, r.acquire), "redlock.wait", trace.WithAttributes(nameKey.String(toValidUTF8(e.Name))))
 	case redlock.WaitEnded:
 		end(r.wait, e)
 	case redlock.TokenWrittenBack:
@@ -42,12 +42,12 @@ func (o *observer) trace(ctx context.Context, e redlock.Event) {
 		r.acquire.SetAttributes(roundsKey.Int(e.Rounds))
 		end(r.acquire, e)
 	case redlock.RenewEnded:
-		o.past(ctx, "redlock.renew", e, r)
+		o.recordFinishedSpan(ctx, "redlock.renew", e, r)
 	case redlock.LockLost:
-		o.past(ctx, "redlock.loss", e, r)
+		o.recordFinishedSpan(ctx, "redlock.loss", e, r)
 	case redlock.ReleaseEnded:
-		if !closed(e) {
-			o.past(ctx, "redlock.release", e, r)
+		if !releasedByClose(e) {
+			o.recordFinishedSpan(ctx, "redlock.release", e, r)
 		}
 	}
 }
@@ -74,11 +74,11 @@ func (o *observer) record(e redlock.Event) *record {
 	return r
 }
 
-// past records a span for an operation that has just finished, and links it to the acquire span.
-func (o *observer) past(ctx context.Context, name string, e redlock.Event, r *record) {
+// recordFinishedSpan records a span for an operation that has just finished, and links it to the acquire span.
+func (o *observer) recordFinishedSpan(ctx context.Context, name string, e redlock.Event, r *record) {
 	now := time.Now()
 	opts := []trace.SpanStartOption{
-		trace.WithTimestamp(now.Add(-e.Duration)), trace.WithAttributes(nameKey.String(valid(e.Name))),
+		trace.WithTimestamp(now.Add(-e.Duration)), trace.WithAttributes(nameKey.String(toValidUTF8(e.Name))),
 	}
 	if sc := r.acquire.SpanContext(); sc.IsValid() {
 		opts = append(opts, trace.WithLinks(trace.Link{SpanContext: sc}))
@@ -96,7 +96,7 @@ func end(span trace.Span, e redlock.Event, opts ...trace.SpanEndOption) {
 		class := errorType(e.Err)
 		span.SetAttributes(errorKey.String(class))
 		if class != "held" && class != "canceled" {
-			span.SetStatus(codes.Error, valid(e.Err.Error()))
+			span.SetStatus(codes.Error, toValidUTF8(e.Err.Error()))
 		}
 	}
 	span.End(opts...)

@@ -110,13 +110,13 @@ func New(opts ...Option) *Metrics {
 	m.nodeUp = gauge("redlock_node_up", "1 if the node is voting, 0 if it is down or quarantined.", []string{"node"})
 	m.nodeEvents = counter("redlock_node_events_total", "Number of node health events.", []string{"node", "event"})
 	if m.names == nil {
-		m.begin()
+		m.initSeries()
 	}
 	return m
 }
 
-// begin initializes the series for a lock label value to 0, so that the first event shows as an increase.
-func (m *Metrics) begin(lock ...string) {
+// initSeries initializes the series for a lock label value to 0, so that the first event shows as an increase.
+func (m *Metrics) initSeries(lock ...string) {
 	for _, outcome := range outcomes {
 		m.acquired.WithLabelValues(append([]string{outcome}, lock...)...)
 		m.renewals.WithLabelValues(append([]string{outcome}, lock...)...)
@@ -129,8 +129,8 @@ func (m *Metrics) begin(lock ...string) {
 	m.forgotten.WithLabelValues(lock...)
 }
 
-// valid replaces invalid UTF-8, which makes the Prometheus client panic if it appears in a label.
-func valid(text string) string { return strings.ToValidUTF8(text, "\uFFFD") }
+// toValidUTF8 replaces invalid UTF-8, which makes the Prometheus client panic if it appears in a label.
+func toValidUTF8(text string) string { return strings.ToValidUTF8(text, "\uFFFD") }
 
 func (m *Metrics) collectors() []prometheus.Collector {
 	return []prometheus.Collector{m.acquired, m.waiting, m.held, m.holds, m.lost, m.forgotten, m.renewals, m.overloaded, m.nodeUp, m.nodeEvents}
@@ -154,7 +154,7 @@ func (m *Metrics) Collect(to chan<- prometheus.Metric) {
 func (m *Metrics) Observe(_ context.Context, e redlock.Event) {
 	switch {
 	case e.Node != "":
-		m.observeNode(valid(e.Node), e)
+		m.observeNode(toValidUTF8(e.Node), e)
 	case e.Kind == redlock.OverloadStarted:
 		m.overloaded.Inc()
 	case e.Kind == redlock.OverloadEnded:
@@ -168,9 +168,9 @@ func (m *Metrics) Observe(_ context.Context, e redlock.Event) {
 func (m *Metrics) observeLock(e redlock.Event) {
 	var lock []string
 	if m.names != nil {
-		lock = []string{valid(m.names(e.Name))}
+		lock = []string{toValidUTF8(m.names(e.Name))}
 		if _, known := m.known.LoadOrStore(lock[0], true); !known {
-			m.begin(lock...)
+			m.initSeries(lock...)
 		}
 	}
 	switch e.Kind {
@@ -189,14 +189,14 @@ func (m *Metrics) observeLock(e redlock.Event) {
 		m.forgotten.WithLabelValues(lock...).Inc()
 	case redlock.LockLost:
 		m.lost.WithLabelValues(lock...).Inc()
-		m.over(e, lock)
+		m.observeLockEnd(e, lock)
 	case redlock.LockDetached, redlock.ReleaseEnded:
-		m.over(e, lock)
+		m.observeLockEnd(e, lock)
 	}
 }
 
-// over records that a lock was released, lost or detached. Exactly one of these events occurs for each lock.
-func (m *Metrics) over(e redlock.Event, lock []string) {
+// observeLockEnd records that a lock was released, lost or detached. Exactly one of these events occurs for each lock.
+func (m *Metrics) observeLockEnd(e redlock.Event, lock []string) {
 	m.held.WithLabelValues(lock...).Dec()
 	m.holds.WithLabelValues(lock...).Observe(e.Held.Seconds())
 }

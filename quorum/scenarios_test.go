@@ -14,7 +14,7 @@ import (
 func TestScenarios(t *testing.T) {
 	scenario.Run(t, "testdata/*.txt", scenario.Options{}, func(t *testing.T, script *scenario.Script) {
 		var runner scenarioRunner
-		script.Play(t, runner.act, runner.assertWantLine)
+		script.Run(t, runner.act, runner.assertWantLine)
 	})
 }
 

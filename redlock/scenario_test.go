@@ -44,7 +44,7 @@ func runScenario(t *testing.T, script *scenario.Script) {
 		s := newScenarioRunner(c.fleet, opts)
 		s.racy = racy
 		defer s.cancel()
-		script.Play(s.T, s.runAction, s.checkWantLine)
+		script.Run(s.T, s.runAction, s.checkWantLine)
 		s.finish()
 	})
 }

@@ -118,7 +118,7 @@ func TestScenarios(t *testing.T) {
 		}
 		specs[0].run(t, func(fx *fixture) {
 			r := &scenarioRunner{fixture: fx}
-			script.Play(fx.T, r.runAction, r.requireExpectation)
+			script.Run(fx.T, r.runAction, r.requireExpectation)
 			r.requireLastActionSucceeded()
 		})
 	})

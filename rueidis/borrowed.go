@@ -49,8 +49,8 @@ func FromClients(masters []rueidis.Client, opts ...redlock.Option) (*redlock.Loc
 // borrowed adapts a client that the application owns. It uses dedicated connections, which stay broken after a failure.
 // The client's shared connections are unsuitable, because they can reorder requests and reconnect silently.
 type borrowed struct {
-	theirs rueidis.Client
-	target node.Target
+	appClient rueidis.Client
+	target    node.Target
 }
 
 func borrow(c rueidis.Client, number int) borrowed {
@@ -102,7 +102,7 @@ func (c *borrowedConn) Close(bool) {
 func (b borrowed) dedicate(ctx context.Context) (rueidis.CoreClient, error) {
 	made := make(chan rueidis.DedicatedClient)
 	go func() {
-		c, giveBack := b.theirs.Dedicate()
+		c, giveBack := b.appClient.Dedicate()
 		select {
 		case made <- c:
 		case <-ctx.Done():

@@ -30,8 +30,8 @@ func New(masters []rueidis.ClientOption, opts ...redlock.Option) (*redlock.Locke
 	clients := make([]node.Client, len(masters))
 	for i, o := range masters {
 		c := newClient(o)
-		if c.wrong != nil {
-			return nil, c.wrong
+		if c.optionErr != nil {
+			return nil, c.optionErr
 		}
 		clients[i] = c
 	}
@@ -51,7 +51,7 @@ func newClient(o rueidis.ClientOption) *client {
 	c := &client{option: dedicatedOption(o), target: target, providerTurn: make(chan struct{}, 1)}
 	c.untilClosed, c.signalClosed = context.WithCancel(context.Background())
 	if n := len(o.InitAddress); n != 1 && !target.Failover { // rueidis would use the first
-		c.wrong = fmt.Errorf("%w: a ClientOption has %d addresses (%s):"+
+		c.optionErr = fmt.Errorf("%w: a ClientOption has %d addresses (%s):"+
 			" use a separate ClientOption with one InitAddress for each master, or set Sentinel.MasterSet if these are Sentinels", redlock.ErrConfig, n, target.Name)
 	}
 	return c
@@ -60,8 +60,8 @@ func newClient(o rueidis.ClientOption) *client {
 type client struct {
 	option rueidis.ClientOption
 	target node.Target
-	// wrong is the validation error for option, or nil.
-	wrong error
+	// optionErr is the validation error for option, or nil.
+	optionErr error
 	// untilClosed is cancelled when the client is closed.
 	untilClosed  context.Context
 	signalClosed context.CancelFunc
@@ -89,7 +89,7 @@ func (c *client) checkUsable() error {
 	if c.untilClosed.Err() != nil {
 		return node.ErrClosed
 	}
-	return c.wrong
+	return c.optionErr
 }
 
 func (c *client) Connect() node.Conn { return &duplexConn{owner: c} }

@@ -14,7 +14,7 @@ import (
 func storeResults(answers []rueidis.RedisResult, results []node.Result) (connErr error) {
 	for i, answer := range answers {
 		value, err := answer.ToAny()
-		results[i] = node.Result{Value: plain(value), Err: translate(err)}
+		results[i] = node.Result{Value: normalizeValue(value), Err: translate(err)}
 		if isConnError(results[i].Err) {
 			connErr = results[i].Err
 		}
@@ -25,8 +25,8 @@ func storeResults(answers []rueidis.RedisResult, results []node.Result) (connErr
 // isConnError reports whether a translated error means that no reply was received.
 func isConnError(err error) bool { return err != nil && !errors.As(err, new(node.ServerError)) }
 
-// plain translates the errors within a list, and flattens a RESP3 map to a list, as in RESP2.
-func plain(value any) any {
+// normalizeValue translates the errors within a list, and flattens a RESP3 map to a list, as in RESP2.
+func normalizeValue(value any) any {
 	if pairs, ok := value.(map[string]any); ok {
 		var list []any
 		for name, v := range pairs {
@@ -39,7 +39,7 @@ func plain(value any) any {
 			if err, ok := v.(error); ok {
 				list[i] = translate(err)
 			} else {
-				list[i] = plain(v)
+				list[i] = normalizeValue(v)
 			}
 		}
 	}

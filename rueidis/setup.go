@@ -210,7 +210,7 @@ func (c readErrorConn) Read(buffer []byte) (int, error) {
 // DialRaw opens a connection on which the library has sent nothing. With it the node recognises a proxy that closes
 // connections on the commands that it does not know.
 func (c *client) DialRaw(ctx context.Context) (net.Conn, error) {
-	if c.target.Failover || c.wrong != nil {
+	if c.target.Failover || c.optionErr != nil {
 		return nil, errors.ErrUnsupported
 	}
 	dialer := c.option.Dialer

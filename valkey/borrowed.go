@@ -51,8 +51,8 @@ func FromClients(masters []valkey.Client, opts ...redlock.Option) (*redlock.Lock
 // borrowed adapts a client that the application owns. It uses dedicated connections, which stay broken after a failure.
 // The client's shared connections are unsuitable, because they can reorder requests and reconnect silently.
 type borrowed struct {
-	theirs valkey.Client
-	target node.Target
+	appClient valkey.Client
+	target    node.Target
 }
 
 func borrow(c valkey.Client, number int) borrowed {
@@ -104,7 +104,7 @@ func (c *borrowedConn) Close(bool) {
 func (b borrowed) dedicate(ctx context.Context) (valkey.CoreClient, error) {
 	made := make(chan valkey.DedicatedClient)
 	go func() {
-		c, giveBack := b.theirs.Dedicate()
+		c, giveBack := b.appClient.Dedicate()
 		select {
 		case made <- c:
 		case <-ctx.Done():

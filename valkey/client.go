@@ -32,8 +32,8 @@ func New(masters []valkey.ClientOption, opts ...redlock.Option) (*redlock.Locker
 	clients := make([]node.Client, len(masters))
 	for i, o := range masters {
 		c := newClient(o)
-		if c.wrong != nil {
-			return nil, c.wrong
+		if c.optionErr != nil {
+			return nil, c.optionErr
 		}
 		clients[i] = c
 	}
@@ -53,7 +53,7 @@ func newClient(o valkey.ClientOption) *client {
 	c := &client{option: dedicatedOption(o), target: target, providerTurn: make(chan struct{}, 1)}
 	c.untilClosed, c.signalClosed = context.WithCancel(context.Background())
 	if n := len(o.InitAddress); n != 1 && !target.Failover { // valkey would use the first
-		c.wrong = fmt.Errorf("%w: a ClientOption has %d addresses (%s):"+
+		c.optionErr = fmt.Errorf("%w: a ClientOption has %d addresses (%s):"+
 			" use a separate ClientOption with one InitAddress for each master, or set Sentinel.MasterSet if these are Sentinels", redlock.ErrConfig, n, target.Name)
 	}
 	return c
@@ -62,8 +62,8 @@ func newClient(o valkey.ClientOption) *client {
 type client struct {
 	option valkey.ClientOption
 	target node.Target
-	// wrong is the validation error for option, or nil.
-	wrong error
+	// optionErr is the validation error for option, or nil.
+	optionErr error
 	// untilClosed is cancelled when the client is closed.
 	untilClosed  context.Context
 	signalClosed context.CancelFunc
@@ -91,7 +91,7 @@ func (c *client) checkUsable() error {
 	if c.untilClosed.Err() != nil {
 		return node.ErrClosed
 	}
-	return c.wrong
+	return c.optionErr
 }
 
 func (c *client) Connect() node.Conn { return &duplexConn{owner: c} }

@@ -114,11 +114,11 @@ func (m *master) heldKeys(prefix string) (keys []string) {
 func (m *master) execute(commands [][]any) []node.Result {
 	m.sync()
 	answers := make([]node.Result, len(commands))
-	admissions := m.server.Seen.Admissions
+	admissions := m.server.Stats.Admissions
 	for i, words := range commands {
 		answers[i] = m.server.Do(words)
 	}
-	if m.server.Seen.Admissions > admissions {
+	if m.server.Stats.Admissions > admissions {
 		m.recordState("quarantined")
 	}
 	return answers

@@ -195,7 +195,7 @@ func (n *network) scriptCounts(context.Context) (list []int64, _ error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, m := range n.masters {
-		list = append(list, int64(m.server.Seen.Scripts))
+		list = append(list, int64(m.server.Stats.Scripts))
 	}
 	return list, nil
 }
@@ -214,9 +214,9 @@ func (n *network) close() {
 	defer n.mu.Unlock()
 	n.queue = nil
 	for _, m := range n.masters {
-		n.seen["sent with their source"] += m.server.Seen.Unknown
-		n.seen["repaired"] += m.server.Seen.Repaired
-		n.seen["passed on"] += m.server.Seen.Passed
-		n.seen["votes withheld"] += m.server.Seen.Quarantine
+		n.seen["sent with their source"] += m.server.Stats.Unknown
+		n.seen["repaired"] += m.server.Stats.Repaired
+		n.seen["passed on"] += m.server.Stats.Handoffs
+		n.seen["votes withheld"] += m.server.Stats.Quarantine
 	}
 }

@@ -198,8 +198,8 @@ func TestNothingIsCopiedDuringTheQuarantine(t *testing.T) {
 		nodes[0].restartEmpty()
 		time.Sleep(quarantine - time.Millisecond)
 		<-admin.CatchUp(0)
-		if nodes[0].votes() || nodes[0].Seen.Copied > 0 {
-			t.Errorf("the node votes: %t, and has received %d copies", nodes[0].votes(), nodes[0].Seen.Copied)
+		if nodes[0].votes() || nodes[0].Stats.Copied > 0 {
+			t.Errorf("the node votes: %t, and has received %d copies", nodes[0].votes(), nodes[0].Stats.Copied)
 		}
 	})
 }

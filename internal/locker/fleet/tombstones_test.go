@@ -40,8 +40,8 @@ func TestMissedReleaseIsFinishedInsteadOfCopied(t *testing.T) {
 		time.Sleep(quarantine)
 		<-admin.CatchUp(0)
 		assertNodesWithLock(t, nodes, 0)
-		if !nodes[0].votes() || nodes[0].Seen.Copied > 0 {
-			t.Errorf("the node votes: %t, and has received %d copies", nodes[0].votes(), nodes[0].Seen.Copied)
+		if !nodes[0].votes() || nodes[0].Stats.Copied > 0 {
+			t.Errorf("the node votes: %t, and has received %d copies", nodes[0].votes(), nodes[0].Stats.Copied)
 		}
 	})
 }

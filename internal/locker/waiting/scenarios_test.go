@@ -29,7 +29,7 @@ func TestScenarios(t *testing.T) {
 				s.Fatalf("%v", err)
 			}
 		}
-		script.Play(t, act, check)
+		script.Run(t, act, check)
 		if err := catchViolation(w.finish); err != nil {
 			t.Errorf("after the last line: %v", err)
 		}

@@ -92,11 +92,11 @@ func (d *dialer) dialForRequest(network, addr string) (net.Conn, error) {
 			return d.accept(offered), nil
 		default:
 		}
-		var rival *pendingDial
+		var otherDial *pendingDial
 		if yields && !d.trace.isReported.Load() {
-			rival = d.lateDials.find(func(*pendingDial) bool { return true }) // It may have reached any server.
+			otherDial = d.lateDials.find(func(*pendingDial) bool { return true }) // It may have reached any server.
 		}
-		if rival == nil {
+		if otherDial == nil {
 			dial := d.startDial(network, addr, avoidance{lateDials: yields})
 			select {
 			case <-dial.finished:
@@ -111,8 +111,8 @@ func (d *dialer) dialForRequest(network, addr string) (net.Conn, error) {
 				return nil, context.DeadlineExceeded
 			}
 			dial.giveUp()
-			rival = dial.yieldedTo.Load()
-			if rival == nil || dial.hasConn() {
+			otherDial = dial.yieldedTo.Load()
+			if otherDial == nil || dial.hasConn() {
 				return dial.conn, dial.err
 			}
 		}
@@ -122,7 +122,7 @@ func (d *dialer) dialForRequest(network, addr string) (net.Conn, error) {
 			return d.accept(offered), nil
 		case <-timeout:
 			return nil, context.DeadlineExceeded
-		case <-rival.noLongerLate:
+		case <-otherDial.noLongerLate:
 		}
 	}
 }

@@ -31,14 +31,14 @@ type avoidance struct {
 // follow returns the context of a dial with hooks that record its server. They end the dial if that is to be avoided.
 func (t *dialTrace) follow(dial *pendingDial, late *lateDials, avoided avoidance) context.Context {
 	endIfAvoided := func(server string) (hasEnded bool) {
-		var rival *pendingDial
+		var otherDial *pendingDial
 		if avoided.lateDials {
-			rival = late.find(func(other *pendingDial) bool { return other != dial && other.hasReached(server) })
+			otherDial = late.find(func(other *pendingDial) bool { return other != dial && other.hasReached(server) })
 		}
-		if rival == nil && server != avoided.server {
+		if otherDial == nil && server != avoided.server {
 			return false
 		}
-		dial.yieldedTo.Store(rival)
+		dial.yieldedTo.Store(otherDial)
 		dial.giveUp()
 		return true
 	}

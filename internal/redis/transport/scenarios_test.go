@@ -81,7 +81,7 @@ func runScenario(f *nodeFixture, script *scenario.Script, settings scenarioSetti
 	f.named = map[string]*nodeFixture{"": f}
 	runner := &scenarioRunner{first: f, serverIsReused: settings.reused}
 	for range settings.times {
-		script.Play(f.t, runner.handleAction, runner.handleWant)
+		script.Run(f.t, runner.handleAction, runner.handleWant)
 		runner.runPendingAction("")
 	}
 	f.waitForReplies()

@@ -93,7 +93,7 @@ func TestWitnessNoticesLostData(t *testing.T) {
 		"failover after a full synchronisation": func(t *serviceFixture) func() {
 			t.replicate(t.spare, t.master)
 			t.promote(t.spare)
-			return func() { t.proxy.LeadTo(t.spare.Addr()) }
+			return func() { t.proxy.RouteTo(t.spare.Addr()) }
 		},
 		"failover to a replica that saw the witness being written": func(t *serviceFixture) func() {
 			t.replicate(t.spare, t.master)
@@ -101,7 +101,7 @@ func TestWitnessNoticesLostData(t *testing.T) {
 			t.mustUnlock(t.mustAcquire(t.witnessLocker(), "lock:a"))
 			t.waitForReplication(t.spare, t.master)
 			t.promote(t.spare)
-			return func() { t.proxy.LeadTo(t.spare.Addr()) }
+			return func() { t.proxy.RouteTo(t.spare.Addr()) }
 		},
 		"the same process is demoted, resynchronised and promoted": func(t *serviceFixture) func() {
 			t.replicate(t.spare, t.master)

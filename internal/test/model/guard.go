@@ -42,7 +42,7 @@ func (s *Server) checkVote(n int) (abstention []any, floor uint64) {
 	case ep.n != n:
 		return []any{"config", decimal(ep.maxTTL), strconv.Itoa(ep.n)}, 0
 	case ep.identity != s.Identity:
-		if s.Data.identityRecord != (identityRecord{run: s.Run, identity: ep.identity}) || s.Promoted {
+		if s.Data.identityRecord != (identityRecord{run: s.RunID, identity: ep.identity}) || s.Promoted {
 			return []any{"new"}, 0
 		}
 		ep.identity = s.Identity
@@ -103,7 +103,7 @@ func (s *Server) checkGuard(rules *node.Rules) (abstention []any, floor uint64) 
 	}
 	abstention, floor = s.checkVote(rules.N)
 	if reasonOf(abstention) == "quarantine" {
-		s.Seen.Quarantine++
+		s.Stats.Quarantine++
 	}
 	return abstention, floor
 }
@@ -178,7 +178,7 @@ func (s *Server) admit(rules *node.Rules, req protocol.Admit) any {
 		quarantine := max(s.longestTTL(maxTTL), toMillis(req.MinQuarantine)) + toMillis(rules.Lag)
 		s.Data.epoch = epoch{identity: s.Identity, maxTTL: maxTTL, n: rules.N, admitted: watch.start, quarantine: quarantine}
 		s.Data.quarantineStart = watch.clientStart
-		s.Seen.Admissions++
+		s.Stats.Admissions++
 	}
 	s.identify(rules.Lag != 0)
 	abstention, _ = s.checkVote(rules.N)
@@ -187,7 +187,7 @@ func (s *Server) admit(rules *node.Rules, req protocol.Admit) any {
 
 // identify records which process has the data, as identify.lua does.
 func (s *Server) identify(behindSentinel bool) {
-	run := s.Run
+	run := s.RunID
 	if behindSentinel || s.Data.identityRecord == (identityRecord{identity: s.Identity}) { // Behind Sentinel the record names no process.
 		run = ""
 	}

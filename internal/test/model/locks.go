@@ -135,7 +135,7 @@ func (s *Server) extend(rules *node.Rules, req protocol.Extend) any {
 		return resultYes
 	}
 	delete(s.queueWithExpired(keyspace.Queue(req.Key)).agents, expectedRepair)
-	s.Seen.Repaired++
+	s.Stats.Repaired++
 	return resultRepaired
 }
 

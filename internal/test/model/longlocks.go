@@ -223,7 +223,7 @@ func (s *Server) copyLongLock(lock protocol.LongLock) {
 		s.set(lock.Key, lock.Value, lock.Left)
 	}
 	s.listLongLock(lock.Key, lock.Value, ttl)
-	s.Seen.Copied++
+	s.Stats.Copied++
 }
 
 func (s *Server) prune(entry protocol.Entry) {

@@ -89,7 +89,7 @@ func (comp *comparer) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.
 		comp.mu.Lock()
 		defer comp.mu.Unlock()
 		info := comp.server.Client().(*redis.Client).InfoMap(ctx, "server", "replication")
-		if run := info.Item("Server", "run_id"); run != comp.model.Run {
+		if run := info.Item("Server", "run_id"); run != comp.model.RunID {
 			comp.model.Start(run)
 		}
 		comp.model.Identity = info.Item("Replication", "master_replid")

@@ -81,7 +81,7 @@ func (s *Server) handOff(rules *node.Rules, req protocol.Pass, holderMatches boo
 		return false
 	}
 	s.set(req.Key, value, ttl)
-	s.Seen.Passed++
+	s.Stats.Handoffs++
 	return true
 }
 

@@ -22,22 +22,22 @@ type Server struct {
 	Clock func() int64
 	// Publish sends a message to a channel, and reports whether anybody is subscribed.
 	Publish func(channel, message string) bool
-	// Run is the run_id, which identifies the server process.
-	Run string
+	// RunID is the run_id, which identifies the server process.
+	RunID string
 	// Identity is the master_replid, which identifies the server's data.
 	Identity string
 	// Promoted is true if the server was a replica before.
 	Promoted bool
 	// Data is what the server stores.
 	Data Data
-	// Seen counts the events on the server.
-	Seen Seen
+	// Stats counts the events on the server.
+	Stats Stats
 	// scripts has the names of the operations whose scripts the server has been sent.
 	scripts map[string]bool
 }
 
-// Seen counts the events on a server, so that a test can check what it has exercised.
-type Seen struct {
+// Stats counts the events on a server, so that a test can check what it has exercised.
+type Stats struct {
 	// Scripts counts the calls of scripts.
 	Scripts int
 	// Admissions counts the quarantines that began.
@@ -48,8 +48,8 @@ type Seen struct {
 	Repaired int
 	// Copied counts the long locks that a catch-up has set (R19).
 	Copied int
-	// Passed counts the keys that were handed off to a waiter (R13).
-	Passed int
+	// Handoffs counts the keys that were handed off to a waiter (R13).
+	Handoffs int
 	// Unknown counts the calls of scripts that the server did not have.
 	Unknown int
 }
@@ -57,7 +57,7 @@ type Seen struct {
 // Start simulates the start of a new process with this run_id. The data stays, and the scripts are
 // forgotten.
 func (s *Server) Start(run string) {
-	s.Run = run
+	s.RunID = run
 	s.scripts = make(map[string]bool)
 }
 
@@ -86,7 +86,7 @@ func (s *Server) Do(words []any) node.Result {
 func (s *Server) info(section any) string {
 	switch section {
 	case "server":
-		return "# Server\r\nrun_id:" + s.Run + "\r\n"
+		return "# Server\r\nrun_id:" + s.RunID + "\r\n"
 	case "replication":
 		return "# Replication\r\nrole:master\r\nmaster_replid:" + s.Identity + "\r\n"
 	case "stats":
@@ -96,7 +96,7 @@ func (s *Server) info(section any) string {
 }
 
 func (s *Server) eval(words []any) node.Result {
-	s.Seen.Scripts++
+	s.Stats.Scripts++
 	if op, isLoad := wire.ParseLoad(words); isLoad {
 		s.scripts[op.String()] = true
 		return node.Result{Value: resultNo}
@@ -108,7 +108,7 @@ func (s *Server) eval(words []any) node.Result {
 	case words[0] == "eval":
 		s.scripts[c.Op.String()] = true
 	case !s.scripts[c.Op.String()]:
-		s.Seen.Unknown++
+		s.Stats.Unknown++
 		return node.Result{Err: serverError("NOSCRIPT No matching script. Please use EVAL.")}
 	}
 	answers := make([]any, len(c.Requests))

@@ -47,7 +47,7 @@ func compareQueueRequests(t *testing.T, seed uint64, sizes []int) {
 		time.Sleep(time.Duration(1+g.IntN(3)) * tick)
 		comp.requireSameMessages(sub)
 	}
-	if comp.model.Seen.Passed == 0 {
+	if comp.model.Stats.Handoffs == 0 {
 		t.Error("the requests caused no handoff")
 	}
 }

@@ -20,7 +20,7 @@ type Options struct {
 }
 
 // Run calls run for each variant of each scenario in the files that match the pattern. The subtests are named
-// file/title/variant. The run function sets up a fixture and calls [Script.Play], or skips the test.
+// file/title/variant. The run function sets up a fixture and calls [Script.Run], or skips the test.
 func Run(t *testing.T, pattern string, opts Options, run func(*testing.T, *Script)) {
 	t.Helper()
 	files, err := load(pattern)
@@ -133,7 +133,7 @@ type Script struct {
 	settingsRead bool
 }
 
-// Test is the part of testing.TB that [Script.Play] needs.
+// Test is the part of testing.TB that [Script.Run] needs.
 type Test interface {
 	Reporter
 	Failed() bool
@@ -141,7 +141,7 @@ type Test interface {
 }
 
 // Settings calls read for each "on" line of the scenario, or for those of the file if the scenario has none.
-// A test whose scenarios have such lines must call Settings before [Script.Play].
+// A test whose scenarios have such lines must call Settings before [Script.Run].
 func (s *Script) Settings(t Reporter, read func(*Step)) {
 	t.Helper()
 	s.settingsRead = true
@@ -161,9 +161,9 @@ func (s *Script) settings() []*line {
 	return slices.DeleteFunc(slices.Clone(s.preamble.lines), isOther)
 }
 
-// Play calls act for each action and want for each want line, in the order of the file. Then Play compares what
+// Run calls act for each action and want for each want line, in the order of the file. Then Run compares what
 // the actions have recorded with the file. With -update it keeps the new results instead, unless the test has failed.
-func (s *Script) Play(t Test, act, want func(*Step)) {
+func (s *Script) Run(t Test, act, want func(*Step)) {
 	t.Helper()
 	if settings := s.settings(); len(settings) > 0 && !s.settingsRead {
 		t.Fatalf(`%s: this test takes no "on" lines`, settings[0].position)

@@ -63,7 +63,7 @@ func runText(text string, update bool) (after, failures string) {
 			script := &Script{runner: &runner{update: update}, preamble: f.preamble, scenario: s, variant: v}
 			var c counter
 			var ended sync.WaitGroup
-			ended.Go(func() { script.Play(t, c.act, c.assertSum) })
+			ended.Go(func() { script.Run(t, c.act, c.assertSum) })
 			ended.Wait()
 			all = append(all, t.failures...)
 		}
@@ -178,7 +178,7 @@ func TestRun(t *testing.T) {
 	Run(t, filepath.Join(dir, "*.txt"), Options{}, func(t *testing.T, script *Script) {
 		script.Settings(t, func(s *Step) { settings = append(settings, s.Rest()) })
 		var c counter
-		script.Play(t, c.act, c.assertSum)
+		script.Run(t, c.act, c.assertSum)
 	})
 	if want := []string{"file", "scenario 1", "scenario 2"}; !slices.Equal(settings, want) {
 		t.Errorf("the settings are %q, want %q", settings, want)

@@ -72,7 +72,7 @@ func splitWords(text string) ([]word, error) {
 	return words, nil
 }
 
-// NewStep returns a Step for a line that does not come from [Script.Play], such as a line in a Go test.
+// NewStep returns a Step for a line that does not come from [Script.Run], such as a line in a Go test.
 // The caller must call [Step.Done].
 func NewStep(t Reporter, position, text string) *Step {
 	t.Helper()
@@ -107,7 +107,7 @@ func (s *Step) Record(lines ...string) {
 	}
 }
 
-// Done stops the test if a word is still unread. [Script.Play] calls Done after each line. A verb that may block
+// Done stops the test if a word is still unread. [Script.Run] calls Done after each line. A verb that may block
 // calls Done itself before it acts.
 func (s *Step) Done() {
 	s.t.Helper()

@@ -53,7 +53,7 @@ func start(t testing.TB, p *Proxy, serverAddr string) *Proxy {
 		t.Fatal(err)
 	}
 	p.listener = listener
-	p.LeadTo(serverAddr)
+	p.RouteTo(serverAddr)
 	var running sync.WaitGroup
 	running.Go(func() {
 		for {
@@ -75,8 +75,8 @@ func start(t testing.TB, p *Proxy, serverAddr string) *Proxy {
 // Addr returns the address to which clients connect.
 func (p *Proxy) Addr() string { return p.listener.Addr().String() }
 
-// LeadTo sends all further commands to another server, including commands on open connections.
-func (p *Proxy) LeadTo(serverAddr string) { p.serverAddr.Store(&serverAddr) }
+// RouteTo sends all further commands to another server, including commands on open connections.
+func (p *Proxy) RouteTo(serverAddr string) { p.serverAddr.Store(&serverAddr) }
 
 // session is the state of one client's connection.
 type session struct {
