@@ -59,6 +59,7 @@ func startFleet(t *testing.T, ttl time.Duration) (*redlocktest.Fleet, func(...re
 func TestOneHolderAtATime(t *testing.T) {
 	fleet, open := startFleet(t, 4*time.Second)
 	var holders, maxHolders, done atomic.Int32
+	var maxMu sync.Mutex // It makes the Load and Store of maxHolders one step.
 	var wg sync.WaitGroup
 	for range 3 {
 		locker := open()
@@ -66,7 +67,9 @@ func TestOneHolderAtATime(t *testing.T) {
 			wg.Go(func() {
 				for range 5 {
 					err := locker.Do(ctx, "orders/42", func(context.Context, *redlock.Lock) error {
+						maxMu.Lock()
 						maxHolders.Store(max(maxHolders.Load(), holders.Add(1)))
+						maxMu.Unlock()
 						time.Sleep(time.Millisecond)
 						holders.Add(-1)
 						done.Add(1)

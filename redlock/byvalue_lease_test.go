@@ -17,6 +17,23 @@ func (c *client) extendFromNewClient(lock *redlock.Lock, d time.Duration) *clien
 	return other
 }
 
+// holdFunc acquires "x" for a test in which another client then waits for it.
+type holdFunc func(*client, ...redlock.LockOption) *redlock.Lock
+
+// mustHoldAfterWaiting acquires "x" through the wait queue, so that Unlock hands it off to the next waiter. A lock
+// from mustHoldOnAllNodes is only released, and the waiter then acquires it from the nodes.
+func (c *client) mustHoldAfterWaiting(opts ...redlock.LockOption) *redlock.Lock {
+	c.Helper()
+	previous := c.newDirectClient().mustAcquire(blockingLock)
+	return c.enqueueWaiter(blockingLock, opts...).mustAcquireAfterUnlock(previous)
+}
+
+// holdersByUnlockKind maps the way in which a waiter gets the lock to the way in which its holder must acquire it.
+var holdersByUnlockKind = map[string]holdFunc{
+	"handoff":       (*client).mustHoldAfterWaiting,
+	"plain release": (*client).mustHoldOnAllNodes,
+}
+
 func TestLockThatExpiresLeavesTheExtensionOfAnotherLocker(t *testing.T) {
 	variants := map[string]acquireFunc{
 		"Lease":   tryLock.with(redlock.Lease(sec)),
@@ -41,8 +58,8 @@ func TestLockThatExpiresLeavesTheExtensionOfAnotherLocker(t *testing.T) {
 }
 
 func TestLeaseThatWasHandedOffLeavesTheExtensionOfAnotherLocker(t *testing.T) {
-	embeddedNodes(3).run(t, func(c *client) {
-		first := c.newDirectClient().mustHoldOnAllNodes(redlock.Lease(2 * sec))
+	forEachCase(t, embeddedNodes(3), holdersByUnlockKind, func(c *client, mustHold holdFunc) {
+		first := mustHold(c.newDirectClient(), redlock.Lease(2*sec))
 		lock := c.enqueueWaiter(blockingLock, redlock.Lease(2*sec)).mustAcquireAfterUnlock(first)
 		c.resetStopwatch()
 		other := c.extendFromNewClient(lock, time.Minute)
@@ -127,13 +144,15 @@ func TestLeaseThatExpiresLeavesNothingLocked(t *testing.T) {
 		c.assertElapsedBetween(29*sec, 30*sec+100*ms)
 		c.unlockAndAssertClean(next)
 	})
-	embeddedNodes(3).subtest(t, "a handoff from a longer lock", func(c *client) {
-		first := c.newDirectClient().mustHoldOnAllNodes(redlock.Lease(time.Hour))
-		lock := c.enqueueWaiter(blockingLock, redlock.Lease(sec)).mustAcquireAfterUnlock(first)
-		_ = lock.Value()
-		time.Sleep(sec)
-		c.healAndAssertClean()
-	})
+	for unlockKind, mustHold := range holdersByUnlockKind {
+		embeddedNodes(3).subtest(t, "a "+unlockKind+" from a longer lock", func(c *client) {
+			first := mustHold(c.newDirectClient(), redlock.Lease(time.Hour))
+			lock := c.enqueueWaiter(blockingLock, redlock.Lease(sec)).mustAcquireAfterUnlock(first)
+			_ = lock.Value()
+			time.Sleep(sec)
+			c.healAndAssertClean()
+		})
+	}
 	embeddedNodes(3).subtest(t, "the Resume of a longer lock", func(c *client) {
 		lock := c.mustLock(c.Resume(background, "x",
 			c.newDirectClient().mustAcquireAndDetach(tryLock, redlock.Lease(time.Hour)), redlock.Lease(sec)))

@@ -36,6 +36,11 @@ func TestDroppedLockerCloses(t *testing.T) {
 			c.assertNoError(errOf(locker.Inspect(ctx, "x")))
 		},
 		"handed over": func(c *client, locker *redlock.Locker) {
+			held := c.mustHoldAfterWaiting()
+			runAfter(sec, func() { c.unlock(held) })
+			c.assertNoError(locker.Do(context.WithValue(background, contextKey{}, locker), "x", doNothing))
+		},
+		"waited for a plain release": func(c *client, locker *redlock.Locker) {
 			held := c.mustHoldOnAllNodes()
 			runAfter(sec, func() { c.unlock(held) })
 			c.assertNoError(locker.Do(context.WithValue(background, contextKey{}, locker), "x", doNothing))

@@ -75,6 +75,7 @@ func TestRequestInFlightPreventsRest(t *testing.T) {
 		f.requireRestResult(false)
 		f.run("sleep 1ms")
 		f.requireRestResult(true)
+		f.run("await")
 	})
 }
 

@@ -54,6 +54,7 @@ func TestBatchDoesNotOvertakeOneInASlowHook(t *testing.T) {
 		f.run("& acquire k mine -> granted after=50ms")
 		f.run("release k mine -> granted after=50ms")
 		f.run("GET k -> nil")
+		f.run("await")
 	})
 }
 
@@ -66,6 +67,7 @@ func TestRepliesAreDeliveredInOrderDespiteASlowHook(t *testing.T) {
 		f.run("& acquire k mine -> granted after=50ms")
 		f.run("sleep 1ms")
 		f.run("release k mine -> granted after=49ms")
+		f.run("await")
 	})
 }
 

@@ -238,6 +238,7 @@ func TestFastPathServesAMasterWhoseReplicasFollow(t *testing.T) {
 	t.Parallel()
 	m := newVotingMaster(t, newScriptServer(t), unpatched, "a", "b")
 	m.patch = scriptPatch{"if fast_result then", "assert(fast_result, 'the fast path has given up')\nif fast_result then"}
+	clear(m.hashBySource) // The patch applies only to scripts that are loaded after this point.
 	m.advance(2 * time.Second)
 	require.NoError(t, m.lastLockErr)
 }
