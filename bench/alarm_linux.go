@@ -7,9 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// alarm lets one goroutine sleep exactly, without a thread of its own. On Linux the timers
-// of Go wake an idle process up to a millisecond late, since epoll counts in milliseconds.
-// A timerfd wakes it on time.
+// alarm lets one goroutine sleep precisely without blocking a thread. On Linux, Go's timers wake an idle process up to
+// a millisecond late, because epoll has millisecond resolution. A timerfd wakes it on time.
 type alarm struct {
 	fd   int // File.Fd might make the file block a thread.
 	file *os.File
@@ -25,7 +24,7 @@ func newAlarm() (*alarm, error) {
 
 func (a *alarm) sleep(d time.Duration) error {
 	if d <= 0 {
-		return nil // A time of zero would switch the timer off.
+		return nil // A zero value would disarm the timer.
 	}
 	if err := unix.TimerfdSettime(a.fd, 0, &unix.ItimerSpec{Value: unix.NsecToTimespec(int64(d))}, nil); err != nil {
 		return err

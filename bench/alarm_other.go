@@ -4,7 +4,7 @@ package main
 
 import "time"
 
-// alarm lets one goroutine sleep. With kqueue, the timers of Go are exact enough.
+// alarm lets one goroutine sleep. With kqueue, Go's timers are precise enough.
 type alarm struct{}
 
 func newAlarm() (*alarm, error) { return &alarm{}, nil }

@@ -17,66 +17,71 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// bare are the limit: what one socket a node can do with nothing around it. What has queued goes out
-// as one write, replies are read in order. There are no time-outs, no clean-up and no errors but the end.
-func bare(nodes int) []entrant {
-	return []entrant{{"bare sockets, same scripts", nodes, sameScripts}, {"bare sockets, SET NX PX", nodes, textbook}}
+// bareCandidates returns minimal clients that show the upper bound on throughput with one socket per node. They send
+// queued calls in a single write and read the replies in order. They have no timeouts, cleanup or error recovery.
+func bareCandidates(nodes int) []candidate {
+	return []candidate{{"bare sockets, same scripts", nodes, openBareScripts}, {"bare sockets, SET NX PX", nodes, openBareSetNX}}
 }
 
-type call struct {
+type bareCall struct {
 	release    bool
 	key, value string
 	votes      chan bool
 }
 
-// encoder appends the commands for a batch, whose order it may change. Each call has to get one value in the replies.
-type encoder func(buf []byte, batch []call) []byte
+// encoder appends the commands for a batch to buf, and may reorder the batch. The replies to the commands must contain
+// exactly one value per call.
+type encoder func(buf []byte, batch []bareCall) []byte
 
-// textbook is SET NX PX, and a script that compares and deletes.
-func textbook(fleet *redlocktest.Fleet) subject {
+// openBareSetNX acquires locks with SET NX PX and releases them with a compare-and-delete script.
+func openBareSetNX(fleet *redlocktest.Fleet) subject {
 	sha := loadScript(fleet, compareAndDelete)
-	return sockets(fleet, func(buf []byte, batch []call) []byte {
+	return newBareSubject(fleet, func(buf []byte, batch []bareCall) []byte {
 		for _, c := range batch {
 			if c.release {
-				buf = resp(buf, "EVALSHA", sha, "1", c.key, c.value)
+				buf = appendCommand(buf, "EVALSHA", sha, "1", c.key, c.value)
 			} else {
-				buf = resp(buf, "SET", c.key, c.value, "NX", "PX", "10000")
+				buf = appendCommand(buf, "SET", c.key, c.value, "NX", "PX", "10000")
 			}
 		}
 		return buf
 	})
 }
 
-// sameScripts runs the scripts of this library, with guard and tokens but no receipts, over bare sockets.
-func sameScripts(fleet *redlocktest.Fleet) subject {
-	ours()(fleet).close() // the nodes have to be admitted
+// openBareScripts runs this library's scripts over bare sockets, with the restart guard and fencing tokens. It omits
+// the receipts with which the library matches replies to commands.
+func openBareScripts(fleet *redlocktest.Fleet) subject {
+	redlockOpener()(fleet).close() // This bootstraps the nodes.
 	acquireSource, _ := wire.ScriptOf(node.Acquire)
 	releaseSource, _ := wire.ScriptOf(node.Release)
 	acquire := loadScript(fleet, acquireSource)
 	release := loadScript(fleet, releaseSource)
 	noReceipt := []string{""}
-	return sockets(fleet, func(buf []byte, batch []call) []byte {
+	return newBareSubject(fleet, func(buf []byte, batch []bareCall) []byte {
 		var keys, args []string
 		n := 0
-		for i, c := range batch { // as the library does: releases first
+		for i, c := range batch { // Releases go first, as they do in the library.
 			if c.release {
 				batch[i], batch[n] = batch[n], c
 				n++
-				keys, args = append(keys, c.key), append(args, c.value, "")
+				keys = append(keys, c.key)
+				args = append(args, c.value, "")
 			}
 		}
 		if n > 0 {
-			buf = resp(buf, slices.Concat([]string{"EVALSHA", release, strconv.Itoa(n)}, keys, args, noReceipt)...)
+			buf = appendCommand(buf, slices.Concat([]string{"EVALSHA", release, strconv.Itoa(n)}, keys, args, noReceipt)...)
 		}
 		if n == len(batch) {
 			return buf
 		}
-		keys, args = keys[:0], append(args[:0], keyspace.Epoch, keyspace.Counters, "10000", "1", "10000", strconv.Itoa(fleet.Len()), "", string(node.Newcomer))
+		keys = keys[:0]
+		args = append(args[:0], keyspace.Epoch, keyspace.Counters, "10000", "1", "10000", strconv.Itoa(fleet.Len()), "", string(node.Newcomer))
 		now := strconv.FormatInt(time.Now().UnixMicro(), 10)
 		for _, c := range batch[n:] {
-			keys, args = append(keys, c.key), append(args, c.value, keyspace.CounterMember(c.key), now)
+			keys = append(keys, c.key)
+			args = append(args, c.value, keyspace.CounterMember(c.key), now)
 		}
-		return resp(buf, slices.Concat([]string{"EVALSHA", acquire, strconv.Itoa(len(keys) + 2)}, keys, args, noReceipt)...)
+		return appendCommand(buf, slices.Concat([]string{"EVALSHA", acquire, strconv.Itoa(len(keys) + 2)}, keys, args, noReceipt)...)
 	})
 }
 
@@ -87,7 +92,8 @@ func loadScript(fleet *redlocktest.Fleet, source string) (sha string) {
 	return sha
 }
 
-func resp(b []byte, words ...string) []byte {
+// appendCommand appends the RESP encoding of a command to b.
+func appendCommand(b []byte, words ...string) []byte {
 	b = strconv.AppendInt(append(b, '*'), int64(len(words)), 10)
 	for _, w := range words {
 		b = strconv.AppendInt(append(b, "\r\n$"...), int64(len(w)), 10)
@@ -96,22 +102,23 @@ func resp(b []byte, words ...string) []byte {
 	return append(b, "\r\n"...)
 }
 
-func sockets(fleet *redlocktest.Fleet, encode encoder) subject {
-	var wires []chan call
+func newBareSubject(fleet *redlocktest.Fleet, encode encoder) subject {
+	var queues []chan bareCall
 	for _, n := range fleet.Nodes() {
-		conn, calls := must(net.Dial("tcp", n.Addr())), make(chan call, 1024)
-		sent := make(chan []call, 2) // With the batch that is being read, at most three are in flight.
-		wires = append(wires, calls)
-		go write(conn, calls, sent, encode)
-		go read(conn, sent)
+		conn := must(net.Dial("tcp", n.Addr()))
+		calls := make(chan bareCall, 1024)
+		sent := make(chan []bareCall, 2) // With the batch that is being read, at most three are in flight.
+		queues = append(queues, calls)
+		go writeBatches(conn, calls, sent, encode)
+		go readReplies(conn, sent)
 	}
-	ask := func(c call) error { // waits for a majority, as everybody else does
-		c.votes = make(chan bool, len(wires))
-		for _, w := range wires {
+	broadcast := func(c bareCall) error { // Like the libraries, this waits for a majority.
+		c.votes = make(chan bool, len(queues))
+		for _, w := range queues {
 			w <- c
 		}
-		for yes, heard := 0, 0; yes <= len(wires)/2; heard++ {
-			if heard == len(wires) {
+		for yes, replies := 0, 0; yes <= len(queues)/2; replies++ {
+			if replies == len(queues) {
 				return errors.New("no quorum")
 			} else if <-c.votes {
 				yes++
@@ -119,50 +126,52 @@ func sockets(fleet *redlocktest.Fleet, encode encoder) subject {
 		}
 		return nil
 	}
-	try := func(_ context.Context, name string) (unlocker, error) {
+	tryLock := func(_ context.Context, name string) (unlocker, error) {
 		value := rand.Text()
-		return func(context.Context) error { return ask(call{release: true, key: name, value: value}) }, ask(call{key: name, value: value})
+		unlock := func(context.Context) error { return broadcast(bareCall{release: true, key: name, value: value}) }
+		return unlock, broadcast(bareCall{key: name, value: value})
 	}
-	return subject{try: try, close: func() {
-		for _, w := range wires {
+	return subject{tryLock: tryLock, close: func() {
+		for _, w := range queues {
 			close(w)
 		}
 	}}
 }
 
-func write(conn net.Conn, calls <-chan call, sent chan<- []call, encode encoder) {
+func writeBatches(conn net.Conn, calls <-chan bareCall, sent chan<- []bareCall, encode encoder) {
 	defer close(sent)
 	var buf []byte
 	for c := range calls {
-		batch := []call{c}
+		batch := []bareCall{c}
 		for len(batch) < 128 && len(calls) > 0 {
 			batch = append(batch, <-calls)
 		}
 		buf = encode(buf[:0], batch)
 		sent <- batch
-		_, _ = conn.Write(buf) // read finds out
+		_, _ = conn.Write(buf) // readReplies notices a broken connection.
 	}
 }
 
-func read(conn net.Conn, sent <-chan []call) {
+func readReplies(conn net.Conn, sent <-chan []bareCall) {
 	defer conn.Close()
 	in := bufio.NewReaderSize(conn, 32<<10)
 	for batch := range sent {
 		for _, c := range batch {
-			c.votes <- positive(in)
+			c.votes <- readVote(in)
 		}
 	}
 }
 
-// positive reads one value, of an array too: is it OK, an integer above 0, or a string?
-func positive(in *bufio.Reader) bool {
+// readVote reads the next value, skipping array headers. It reports whether the value is OK, a positive integer or a
+// string.
+func readVote(in *bufio.Reader) bool {
 	switch line, err := in.ReadSlice('\n'); {
 	case err != nil:
 		return false
 	case line[0] == '*':
-		return positive(in)
+		return readVote(in)
 	case line[0] == '-':
-		panic(fmt.Sprintf("bare sockets: unexpected reply %q", line)) // nobody could go on
+		panic(fmt.Sprintf("bare sockets: unexpected reply %q", line)) // Later replies could not be matched to calls.
 	case line[0] == '$' && line[1] != '-':
 		_, err = in.ReadSlice('\n')
 		return err == nil

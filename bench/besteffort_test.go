@@ -16,23 +16,24 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/leader"
 	"github.com/quorumlock/redlock/multilock"
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// hangTimeout only catches a hang.
+// hangTimeout is long enough that only a hung test reaches it.
 const hangTimeout = 20 * time.Second
 
-// With best effort this library works wherever redsync does, and the two exclude each other there.
-func TestBestEffortBesideRedsync(t *testing.T) {
-	for name, start := range setUps {
+// In best-effort mode, this library works on every deployment that redsync supports, and the two exclude each other.
+func TestBestEffortAlongsideRedsync(t *testing.T) {
+	for name, start := range setups {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			defer failOnPanic(t)
 			s := start(t)
 			defer s.client.Close()
-			b := &bestEffortTest{setUp: s, rival: redsync.New(goredis.NewPool(s.client))}
+			b := &bestEffortFixture{setup: s, redsync: redsync.New(goredis.NewPool(s.client))}
 			b.fromClient = must(redlock.NewUniversal(s.client, redlock.WithBestEffort()))
 			defer b.fromClient.Close()
 			if s.url == "" {
@@ -42,36 +43,36 @@ func TestBestEffortBesideRedsync(t *testing.T) {
 			}
 			defer b.fromURL.Close()
 
-			b.run(t, "excludes redsync", b.excludesRedsync)
-			b.run(t, "excludes redislock", b.excludesRedislock)
-			b.run(t, "contention", b.hasOneHolderUnderContention)
-			b.run(t, "renewal", b.renewsManyLocks)
-			b.run(t, "loss", b.endsTheContextOfALostLock)
-			b.run(t, "stored values", b.extendsAndReleasesByValue)
-			b.run(t, "leader", b.electsOneLeader)
-			b.run(t, "readers", b.sharesAmongReaders)
-			b.run(t, "permits", b.limitsPermits)
-			b.run(t, "sets", b.takesSetsOrSaysWhyNot)
-			if b.refusal != "" {
-				b.run(t, "default options", b.refusalNamesBothWaysOut)
+			b.run(t, "excludes redsync", b.testExcludesRedsync)
+			b.run(t, "excludes redislock", b.testExcludesRedislock)
+			b.run(t, "contention", b.testOneHolderUnderContention)
+			b.run(t, "renewal", b.testRenewal)
+			b.run(t, "loss", b.testLossCancelsContext)
+			b.run(t, "stored values", b.testStoredValues)
+			b.run(t, "leader", b.testLeaderElection)
+			b.run(t, "readers", b.testReadLocks)
+			b.run(t, "permits", b.testSemaphore)
+			b.run(t, "multi-locks", b.testMultiLocks)
+			if b.wantRemedy != "" {
+				b.run(t, "default options", b.testDefaultOptionsAreRejected)
 			}
 		})
 	}
 }
 
-// bestEffortTest has two Lockers and redsync on one set-up.
-type bestEffortTest struct {
-	setUp
+// bestEffortFixture has two best-effort Lockers and a redsync client on the same deployment.
+type bestEffortFixture struct {
+	setup
 	fromClient *redlock.Locker
 	fromURL    *redlock.Locker
-	rival      *redsync.Redsync
+	redsync    *redsync.Redsync
 }
 
-func (b *bestEffortTest) run(t *testing.T, name string, check func(context.Context, *testing.T)) {
+func (b *bestEffortFixture) run(t *testing.T, name string, check func(context.Context, *testing.T)) {
 	t.Run(name, func(t *testing.T) {
 		defer failOnPanic(t)
-		if b.churn != nil {
-			b.churn()
+		if b.forceEviction != nil {
+			b.forceEviction()
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), hangTimeout)
 		defer cancel()
@@ -79,8 +80,9 @@ func (b *bestEffortTest) run(t *testing.T, name string, check func(context.Conte
 	})
 }
 
-// manyNames returns so many names that each server of a set-up has some. The first have braces that are no hash tag.
-func manyNames(topic string) []string {
+// namesOnAllShards returns enough lock names to cover every server of a deployment. The first three contain braces,
+// which form a hash tag only in the third.
+func namesOnAllShards(topic string) []string {
 	names := []string{namePrefix + "}" + topic, namePrefix + "{}{" + topic + "}", namePrefix + "{" + topic + "}"}
 	for i := range 12 {
 		names = append(names, namePrefix+topic+strconv.Itoa(i))
@@ -88,32 +90,32 @@ func manyNames(topic string) []string {
 	return names
 }
 
-func (b *bestEffortTest) newMutex(name string) *redsync.Mutex {
-	return b.rival.NewMutex(name, redsync.WithExpiry(time.Minute), patient, redsync.WithRetryDelay(5*time.Millisecond))
+func (b *bestEffortFixture) newMutex(name string) *redsync.Mutex {
+	return b.redsync.NewMutex(name, redsync.WithExpiry(time.Minute), retryForever, redsync.WithRetryDelay(5*time.Millisecond))
 }
 
-func (b *bestEffortTest) excludesRedsync(_ context.Context, t *testing.T) {
-	for _, name := range manyNames("redsync") {
-		bothWays(t, b.fromClient, b.newMutex(name))
-		bothWays(t, b.fromURL, b.newMutex(name))
+func (b *bestEffortFixture) testExcludesRedsync(_ context.Context, t *testing.T) {
+	for _, name := range namesOnAllShards("redsync") {
+		requireMutualExclusion(t, b.fromClient, b.newMutex(name))
+		requireMutualExclusion(t, b.fromURL, b.newMutex(name))
 	}
 }
 
-func (b *bestEffortTest) excludesRedislock(ctx context.Context, t *testing.T) {
-	for _, name := range manyNames("redislock") {
+func (b *bestEffortFixture) testExcludesRedislock(ctx context.Context, t *testing.T) {
+	for _, name := range namesOnAllShards("redislock") {
 		ours := must(b.fromURL.TryLock(ctx, name))
 		if _, err := redislock.Obtain(ctx, b.client, name, time.Minute, nil); !errors.Is(err, redislock.ErrNotObtained) {
-			t.Errorf("redislock beside our lock on %s: %v", name, err)
+			t.Errorf("redislock on %s, which redlock holds: got %v, want ErrNotObtained", name, err)
 		}
-		mustSucceed(t, ours.Unlock(ctx))
+		require.NoError(t, ours.Unlock(ctx))
 		theirs := must(redislock.Obtain(ctx, b.client, name, time.Minute, nil))
 		_, err := b.fromURL.TryLock(ctx, name)
-		mustMatch(t, err, redlock.ErrHeld)
-		mustSucceed(t, theirs.Release(ctx))
+		require.ErrorIs(t, err, redlock.ErrHeld)
+		require.NoError(t, theirs.Release(ctx))
 	}
 }
 
-func (b *bestEffortTest) hasOneHolderUnderContention(ctx context.Context, t *testing.T) {
+func (b *bestEffortFixture) testOneHolderUnderContention(ctx context.Context, t *testing.T) {
 	const name = namePrefix + "contended"
 	var holders atomic.Int32
 	work := func(context.Context, *redlock.Lock) error {
@@ -148,17 +150,18 @@ func (b *bestEffortTest) hasOneHolderUnderContention(ctx context.Context, t *tes
 	callers.Wait()
 }
 
-// renewsManyLocks takes its locks at once, so that their requests would share commands if the Locker allowed that.
-func (b *bestEffortTest) renewsManyLocks(ctx context.Context, t *testing.T) {
+// testRenewal holds each lock until it has been renewed, and checks that redsync is still excluded. It acquires the
+// locks concurrently, so that their requests would share commands if the Locker allowed that.
+func (b *bestEffortFixture) testRenewal(ctx context.Context, t *testing.T) {
 	var holders sync.WaitGroup
-	for _, name := range manyNames("renewed") {
+	for _, name := range namesOnAllShards("renewed") {
 		holders.Go(func() {
-			err := b.fromURL.Do(ctx, name, func(ctx context.Context, k *redlock.Lock) error {
-				for first := k.Until(); k.Until().Equal(first) && ctx.Err() == nil; {
+			err := b.fromURL.Do(ctx, name, func(ctx context.Context, lock *redlock.Lock) error {
+				for first := lock.Until(); lock.Until().Equal(first) && ctx.Err() == nil; {
 					time.Sleep(20 * time.Millisecond)
 				}
 				if b.newMutex(name).TryLock() == nil {
-					return errors.New("redsync has it too")
+					return errors.New("redsync acquired the lock while it was held")
 				}
 				return context.Cause(ctx)
 			}, redlock.TTL(3*time.Second))
@@ -170,83 +173,89 @@ func (b *bestEffortTest) renewsManyLocks(ctx context.Context, t *testing.T) {
 	holders.Wait()
 }
 
-func (b *bestEffortTest) endsTheContextOfALostLock(ctx context.Context, t *testing.T) {
-	k := must(b.fromURL.TryLock(ctx, namePrefix+"lost"))
-	must(b.client.Del(ctx, k.Name()).Result())
-	mustMatch(t, k.Extend(ctx), redlock.ErrLost)
-	<-k.Context().Done()
-	mustMatch(t, context.Cause(k.Context()), redlock.ErrLost)
+func (b *bestEffortFixture) testLossCancelsContext(ctx context.Context, t *testing.T) {
+	lock := must(b.fromURL.TryLock(ctx, namePrefix+"lost"))
+	must(b.client.Del(ctx, lock.Name()).Result())
+	require.ErrorIs(t, lock.Extend(ctx), redlock.ErrLost)
+	<-lock.Context().Done()
+	require.ErrorIs(t, context.Cause(lock.Context()), redlock.ErrLost)
 }
 
-func (b *bestEffortTest) extendsAndReleasesByValue(ctx context.Context, t *testing.T) {
-	for _, name := range manyNames("stored") {
+// testStoredValues extends and releases the locks of both libraries from another Locker, using only their values.
+func (b *bestEffortFixture) testStoredValues(ctx context.Context, t *testing.T) {
+	for _, name := range namesOnAllShards("stored") {
 		theirs := b.newMutex(name)
-		mustSucceed(t, theirs.LockContext(ctx))
-		b.extendAndRelease(ctx, t, name, theirs.Value())
+		require.NoError(t, theirs.LockContext(ctx))
+		b.requireExtendAndRelease(ctx, t, name, theirs.Value())
 		ours := must(b.fromClient.TryLock(ctx, name, redlock.Lease(time.Minute)))
-		b.extendAndRelease(ctx, t, name, must(ours.Detach()))
+		b.requireExtendAndRelease(ctx, t, name, must(ours.Detach()))
 	}
 }
 
-func (b *bestEffortTest) extendAndRelease(ctx context.Context, t *testing.T, name, value string) {
+func (b *bestEffortFixture) requireExtendAndRelease(ctx context.Context, t *testing.T, name, value string) {
 	must(b.fromURL.Extend(ctx, name, value, time.Hour))
 	if left := must(b.client.PTTL(ctx, name).Result()); left <= time.Minute {
-		t.Errorf("%s has %v left", name, left)
+		t.Errorf("%s expires in %v after being extended to an hour", name, left)
 	}
-	mustSucceed(t, b.fromURL.Release(ctx, name, value))
-	mustMatch(t, b.fromURL.Release(ctx, name, value), redlock.ErrLost)
+	require.NoError(t, b.fromURL.Release(ctx, name, value))
+	require.ErrorIs(t, b.fromURL.Release(ctx, name, value), redlock.ErrLost)
 	_, err := b.fromURL.Extend(ctx, name, value, time.Hour)
-	mustMatch(t, err, redlock.ErrLost)
+	require.ErrorIs(t, err, redlock.ErrLost)
 }
 
-func (b *bestEffortTest) electsOneLeader(ctx context.Context, t *testing.T) {
-	const office = namePrefix + "office"
-	term := must(leader.New(b.fromClient, office, "first").Campaign(ctx))
-	second := leader.New(b.fromURL, office, "second")
+// testLeaderElection checks that a second candidate is elected only after the first resigns, and that FenceRedis
+// rejects a best-effort term.
+func (b *bestEffortFixture) testLeaderElection(ctx context.Context, t *testing.T) {
+	const election = namePrefix + "office"
+	term := must(leader.New(b.fromClient, election, "first").Campaign(ctx))
+	second := leader.New(b.fromURL, election, "second")
 	if identity := must(second.Leader(ctx)); identity != "first" {
-		t.Errorf("the leader is %q", identity)
+		t.Errorf("got leader %q, want first", identity)
 	}
 	err := leader.FenceRedis(ctx, b.client, namePrefix+"{fence}", term.Token(), "SET", namePrefix+"{fence}:at", 1).Err()
 	if err == nil || !strings.Contains(err.Error(), "WithBestEffort") {
-		t.Errorf("the fence says %v of the token %d", err, term.Token())
+		t.Errorf("FenceRedis with token %d: got %v, want an error that mentions WithBestEffort", term.Token(), err)
 	}
 	resignation := time.AfterFunc(50*time.Millisecond, func() { _ = term.Resign(ctx) })
 	next := must(second.Campaign(ctx))
 	if resignation.Stop() {
 		t.Error("there are two leaders")
 	}
-	mustSucceed(t, next.Resign(ctx))
+	require.NoError(t, next.Resign(ctx))
 }
 
-func (b *bestEffortTest) sharesAmongReaders(ctx context.Context, t *testing.T) {
+// testReadLocks checks that two readers share a lock, and exclude redsync until both have released it.
+func (b *bestEffortFixture) testReadLocks(ctx context.Context, t *testing.T) {
 	const name = namePrefix + "shared"
 	first, err := b.fromClient.TryRLock(ctx, name)
 	if b.deniesLibraryKeys {
-		mustSay(t, err, "the ACL user needs")
-		mustSucceed(t, b.newMutex(name).TryLock()) // The failed reader has left nothing behind.
+		require.ErrorContains(t, err, "the ACL user needs")
+		require.NoError(t, b.newMutex(name).TryLock()) // The failed reader has left nothing behind.
 		return
 	}
-	mustSucceed(t, err)
+	require.NoError(t, err)
 	second := must(b.fromURL.TryRLock(ctx, name))
-	mustSucceed(t, second.Extend(ctx))
-	mustSucceed(t, first.Unlock(ctx))
+	require.NoError(t, second.Extend(ctx))
+	require.NoError(t, first.Unlock(ctx))
 	if b.newMutex(name).TryLock() == nil {
-		t.Error("redsync has got a name that has a reader")
+		t.Error("redsync acquired a lock that a reader holds")
 	}
-	mustSucceed(t, second.Unlock(ctx))
-	mustSucceed(t, b.newMutex(name).TryLock())
+	require.NoError(t, second.Unlock(ctx))
+	require.NoError(t, b.newMutex(name).TryLock())
 }
 
-func (b *bestEffortTest) limitsPermits(ctx context.Context, t *testing.T) {
+// testSemaphore checks that a fourth caller must wait for one of three permits. Where semaphores are unsupported, the
+// error must give the reason.
+func (b *bestEffortFixture) testSemaphore(ctx context.Context, t *testing.T) {
 	const name = namePrefix + "pool"
 	if b.placement == keyspace.ByProxy {
 		_, err := b.fromURL.Semaphore(name, 3).Acquire(ctx)
-		mustSay(t, err, "proxy")
+		require.ErrorContains(t, err, "proxy")
 		return
 	}
 	if b.deniesLibraryKeys {
 		_, err := b.fromURL.Semaphore(name, 3).Acquire(ctx)
-		mustSay(t, err, "the ACL user needs")
+		require.ErrorContains(t, err, "the ACL user needs")
 		return
 	}
 	var permits []*redlock.Lock
@@ -255,73 +264,56 @@ func (b *bestEffortTest) limitsPermits(ctx context.Context, t *testing.T) {
 	}
 	other := b.fromURL.Semaphore(name, 3)
 	_, err := other.TryAcquire(ctx)
-	mustMatch(t, err, redlock.ErrHeld)
+	require.ErrorIs(t, err, redlock.ErrHeld)
 	time.AfterFunc(50*time.Millisecond, func() { _ = permits[1].Unlock(ctx) })
 	must(other.Acquire(ctx))
 }
 
-func (b *bestEffortTest) takesSetsOrSaysWhyNot(ctx context.Context, t *testing.T) {
+// testMultiLocks checks that a multi-lock either acquires all of its names, or acquires none and gives the reason.
+func (b *bestEffortFixture) testMultiLocks(ctx context.Context, t *testing.T) {
 	tagged := []string{namePrefix + "{set}a", namePrefix + "{set}b"}
-	for _, names := range [][]string{tagged, manyNames("member")} {
+	for _, names := range [][]string{tagged, namesOnAllShards("member")} {
 		set, err := multilock.New(b.fromURL, names...).Lock(ctx)
 		switch {
 		case b.placement == keyspace.ByProxy:
-			mustSay(t, err, "proxy")
+			require.ErrorContains(t, err, "proxy")
 		case b.placement == keyspace.ByHashTag && len(names) > len(tagged):
-			mustSay(t, err, "common {tag}")
+			require.ErrorContains(t, err, "common {tag}")
 		default:
-			mustSucceed(t, err)
+			require.NoError(t, err)
 		}
 		for _, name := range names {
 			if isFree := b.newMutex(name).TryLock() == nil; isFree == (set != nil) {
-				t.Errorf("after the error %v, redsync gets %s: %t", err, name, isFree)
+				t.Errorf("the multi-lock returned %v, but redsync acquired %s: %t", err, name, isFree)
 			}
 		}
 	}
 }
 
-func (b *bestEffortTest) refusalNamesBothWaysOut(ctx context.Context, t *testing.T) {
+// testDefaultOptionsAreRejected checks that the error without best effort offers both remedies: fixing the deployment,
+// or using WithBestEffort at the risk of two clients holding a lock.
+func (b *bestEffortFixture) testDefaultOptionsAreRejected(ctx context.Context, t *testing.T) {
 	guarded, err := redlock.New([]redis.UniversalClient{b.client})
 	if err == nil {
 		defer guarded.Close()
 	}
-	// A server that may recover is refused with each lock. A cache shows its evictions only during its first quarantine.
-	for err == nil || !strings.Contains(err.Error(), b.refusal) && guarded != nil && ctx.Err() == nil {
-		if b.churn != nil {
-			b.churn()
+	// If the server may recover, the error comes from Lock instead of New. A cache's evictions show up only during its
+	// first quarantine.
+	for err == nil || !strings.Contains(err.Error(), b.wantRemedy) && guarded != nil && ctx.Err() == nil {
+		if b.forceEviction != nil {
+			b.forceEviction()
 		}
 		_, err = guarded.Lock(ctx, namePrefix+"guarded", redlock.Wait(100*time.Millisecond))
 		if err == nil {
-			t.Fatal("default options have got a lock")
+			t.Fatal("a Locker with default options acquired a lock")
 		}
 	}
-	mustSay(t, err, b.refusal)
-	mustSay(t, err, "WithBestEffort")
-	mustSay(t, err, "two clients")
+	require.ErrorContains(t, err, b.wantRemedy, "WithBestEffort", "two clients")
 }
 
-// failOnPanic turns a panic of the function must into a failure. A panic would leave the servers of other tests running.
+// failOnPanic turns a panic from must into a test failure. A panic would leave the servers of other tests running.
 func failOnPanic(t *testing.T) {
 	if err := recover(); err != nil {
 		t.Error(err)
-	}
-}
-
-func mustSucceed(t *testing.T, err error) {
-	t.Helper()
-	mustMatch(t, err, nil)
-}
-
-func mustMatch(t *testing.T, err, want error) {
-	t.Helper()
-	if !errors.Is(err, want) {
-		t.Fatalf("got the error %v, want %v", err, want)
-	}
-}
-
-func mustSay(t *testing.T, err error, want string) {
-	t.Helper()
-	if err == nil || !strings.Contains(err.Error(), want) {
-		t.Fatalf("got the error %v, want one with %q", err, want)
 	}
 }

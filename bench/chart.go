@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// chartPanel is one column of bars, with a rate for each entrant.
+// chartPanel is one column of bars, with a rate for each candidate.
 type chartPanel struct {
 	title string
 	rates []float64
@@ -43,8 +43,8 @@ rect.background { fill: #ffffff }
 }
 </style>`
 
-// drawChart returns an SVG bar chart with a line for each entrant, grouped by the number of nodes.
-func drawChart(entrants []entrant, panels []chartPanel) string {
+// drawChart returns an SVG bar chart with a line for each candidate, grouped by the number of nodes.
+func drawChart(candidates []candidate, panels []chartPanel) string {
 	var c canvas
 	c.text(chartMargin, titleLine, "heading", "Lock/unlock cycles per second")
 	c.text(chartMargin, subtitleLine, "label", "Longer is faster. Each column has its own scale.")
@@ -52,17 +52,17 @@ func drawChart(entrants []entrant, panels []chartPanel) string {
 		c.text(panelsLeft+column*panelWidth, panelHeadLine, "heading", panel.title)
 	}
 	y := panelHeadLine - groupGap/2
-	for i, e := range entrants {
+	for i, row := range candidates {
 		y += lineHeight
-		if i == 0 || e.nodes != entrants[i-1].nodes {
+		if i == 0 || row.nodes != candidates[i-1].nodes {
 			y += groupGap
-			c.text(chartMargin, y, "heading", many(e.nodes, "nodes"))
+			c.text(chartMargin, y, "heading", plural(row.nodes, "nodes"))
 		}
 		class := "other"
-		if e.isOurs() {
+		if row.isRedlock() {
 			class = "ours"
 		}
-		c.text(nameLeft, y, class, strings.ReplaceAll(e.name, "`", ""))
+		c.text(nameLeft, y, class, strings.ReplaceAll(row.name, "`", ""))
 		for column, panel := range panels {
 			x := panelsLeft + column*panelWidth
 			length := int(longestBar * (panel.rates[i] / slices.Max(panel.rates)))

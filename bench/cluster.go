@@ -16,9 +16,9 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// The suites on a Redis Cluster.
+// This file contains the suites that run on a Redis Cluster.
 
-// deployment is a set of masters, and this library at work on them.
+// deployment is a set of masters with a redlock client connected to them.
 type deployment struct {
 	subject
 	name    string
@@ -27,11 +27,11 @@ type deployment struct {
 	loadFactor int
 }
 
-// clusterSpeed compares a cluster with standalone masters, and one group with three.
-func clusterSpeed(r *run) {
-	fleet := start(3)
+// clusterSuite compares a cluster with standalone masters, and one group with three.
+func clusterSuite(r *run) {
+	fleet := startFleet(3)
 	defer fleet.Close()
-	standalone := deployment{subject: ours()(fleet), name: "three standalone masters", masters: fleet.Clients(), loadFactor: 1}
+	standalone := deployment{subject: redlockOpener()(fleet), name: "three standalone masters", masters: fleet.Clients(), loadFactor: 1}
 	defer standalone.close()
 	threeMasters := deployCluster("cluster of three", 3, 1)
 	defer threeMasters.close()
@@ -43,12 +43,12 @@ func clusterSpeed(r *run) {
 	equalLoadPerGroup.loadFactor = 3
 	all := []deployment{standalone, threeMasters, nineMasters, equalLoadPerGroup}
 	for _, d := range all {
-		d.pairs(r.workers, r.each/4)
+		d.measureCycles(r.workers, r.duration/4)
 	}
 
 	for _, workers := range []int{1, 8, 64, 256} {
-		row := many(workers, "goroutines")
-		measured := r.inTurns(row, len(all), func(i int) numbers { return all[i].loadOnBusiest(workers, r.each) })
+		row := plural(workers, "goroutines")
+		measured := r.interleave(row, len(all), func(i int) numbers { return all[i].measureBusiestMaster(workers, r.duration) })
 		for i, d := range all {
 			column := d.name
 			n := measured[i].medians("rate", "failed")
@@ -61,7 +61,7 @@ func clusterSpeed(r *run) {
 	}
 	r.note("Uncontended lock/unlock cycles per second, with the ratio to standalone masters in parentheses. CPU rows "+
 		"show the busiest master's CPU time per cycle, with the ratio to the three-master cluster in "+
-		"parentheses. %s", r.where())
+		"parentheses. %s", r.setupNote())
 }
 
 // deployCluster starts a cluster, and opens groups on it.
@@ -69,7 +69,7 @@ func deployCluster(name string, masters, groupCount int) deployment {
 	cluster := must(redlocktest.StartCluster(masters, redlocktest.ClusterNodeTimeout(15*time.Second)))
 	urls := []string{fmt.Sprint(cluster.URL(), "&groups=", groupCount)}
 	g := must(groups.Open(urls))
-	check(g.Bootstrap(context.Background()))
+	abortOnError(g.Bootstrap(context.Background()))
 	d := deployment{name: name, loadFactor: 1}
 	for _, server := range cluster.Servers() {
 		d.masters = append(d.masters, server.Client())
@@ -78,9 +78,9 @@ func deployCluster(name string, masters, groupCount int) deployment {
 		}
 	}
 	// The first Lockers remember the higher floor.
-	check(g.Close())
+	abortOnError(g.Close())
 	g = must(groups.Open(urls))
-	d.try = by(func(ctx context.Context, name string, opts ...redlock.LockOption) (*redlock.Lock, error) {
+	d.tryLock = acquireWith(func(ctx context.Context, name string, opts ...redlock.LockOption) (*redlock.Lock, error) {
 		return g.For(name).TryLock(ctx, name, opts...)
 	})
 	d.close = func() {
@@ -90,10 +90,10 @@ func deployCluster(name string, masters, groupCount int) deployment {
 	return d
 }
 
-// loadOnBusiest is pairs, with the CPU time that the busiest master took for one.
-func (d deployment) loadOnBusiest(workers int, duration time.Duration) numbers {
+// measureBusiestMaster is like measureCycles, and adds the busiest master's CPU time per cycle.
+func (d deployment) measureBusiestMaster(workers int, duration time.Duration) numbers {
 	before := d.cpuSeconds()
-	n := d.pairs(workers*d.loadFactor, duration)
+	n := d.measureCycles(workers*d.loadFactor, duration)
 	used := d.cpuSeconds()
 	for i := range used {
 		used[i] -= before[i]
@@ -107,19 +107,20 @@ func (d deployment) cpuSeconds() []float64 {
 	seconds := make([]float64, len(d.masters))
 	for i, master := range d.masters {
 		info := must(master.Info(context.Background(), "cpu").Result())
-		for _, match := range counters["cpu_s"].FindAllStringSubmatch(info, -1) {
+		for _, match := range infoCounters["cpu_s"].FindAllStringSubmatch(info, -1) {
 			seconds[i] += must(strconv.ParseFloat(match[1], 64))
 		}
 	}
 	return seconds
 }
 
-// clusterFault is something that happens to the master of the first voter.
+// clusterFault is a fault of the master that serves firstVoter.
 type clusterFault struct {
-	name  string
-	cause func(cluster *redlocktest.Cluster, master *redlocktest.ClusterServer)
+	name   string
+	inject func(cluster *redlocktest.Cluster, master *redlocktest.ClusterServer)
 }
 
+// firstVoter is the first of the three hash slots that act as nodes.
 var firstVoter = keyspace.VoterSlots(3, 0, 1)[0]
 
 var clusterFaults = []clusterFault{
@@ -127,22 +128,23 @@ var clusterFaults = []clusterFault{
 	{"killed", func(_ *redlocktest.Cluster, master *redlocktest.ClusterServer) { master.Kill() }},
 	{"frozen", func(_ *redlocktest.Cluster, master *redlocktest.ClusterServer) { master.Pause() }},
 	{"failed over", func(cluster *redlocktest.Cluster, master *redlocktest.ClusterServer) {
-		check(cluster.ReplicasOf(master)[0].Failover())
+		abortOnError(cluster.ReplicasOf(master)[0].Failover())
 	}},
 	{"resharded", func(cluster *redlocktest.Cluster, _ *redlocktest.ClusterServer) {
-		check(cluster.MoveSlot(firstVoter, cluster.Servers()[1]))
+		abortOnError(cluster.MoveSlot(firstVoter, cluster.Servers()[1]))
 	}},
 }
 
-// clusterPauses measures how long grants pause when one master fails, and whether held locks outlast that.
-func clusterPauses(r *run) {
+// failoverSuite measures the downtime when one master fails, and whether held locks survive the failure.
+func failoverSuite(r *run) {
 	faults := slices.DeleteFunc(slices.Clone(clusterFaults), func(f clusterFault) bool { return !r.selects(f.name) })
-	measured := r.inTurns("cluster faults", len(faults), func(i int) numbers { return r.outlast(faults[i]) })
+	measured := r.interleave("cluster faults", len(faults), func(i int) numbers { return r.measureClusterFault(faults[i]) })
 	for i, fault := range faults {
 		s := measured[i]
 		r.set(fault.name, "new names", "$median / $longest", numbers{"median": s.median("new"), "longest": s.max("new")})
 		r.set(fault.name, "one name", "$median / $longest", numbers{"median": s.median("one"), "longest": s.max("one")})
-		r.set(fault.name, "held locks lost", "${lost.0} of ${held.0}", numbers{"lost": s.sum("lost"), "held": float64(len(s) * heldMeanwhile)})
+		r.set(fault.name, "held locks lost", "${lost.0} of ${held.0}",
+			numbers{"lost": s.sum("lost"), "held": float64(len(s) * heldDuringFault)})
 	}
 	r.note("Longest interval without an acquisition in the %v after the fault, in ms (median / maximum of %d "+
 		"rounds). The cluster has three masters with one replica each, and a cluster-node-timeout of 2 s. One "+
@@ -150,21 +152,21 @@ func clusterPauses(r *run) {
 		r.steady, r.rounds, r.workers)
 }
 
-// heldMeanwhile is how many locks are held throughout a fault.
-const heldMeanwhile = 100
+// heldDuringFault is how many locks are held throughout a fault.
+const heldDuringFault = 100
 
-// outlast plays one fault on a new cluster.
-func (r *run) outlast(fault clusterFault) numbers {
+// measureClusterFault injects one fault into a new cluster under load.
+func (r *run) measureClusterFault(fault clusterFault) numbers {
 	cluster := must(redlocktest.StartCluster(3, redlocktest.ClusterReplicas(1)))
 	defer cluster.Close()
 	var clients [2]subject
 	for i := range clients {
-		clients[i] = using(must(redlock.Open([]string{cluster.URL()})))
+		clients[i] = newRedlockSubject(must(redlock.Open([]string{cluster.URL()})))
 		defer clients[i].close()
 	}
 	var held []*redlock.Lock
-	for range heldMeanwhile {
-		held = append(held, must(clients[0].locker.Lock(context.Background(), freshName())))
+	for range heldDuringFault {
+		held = append(held, must(clients[0].locker.Lock(context.Background(), uniqueName())))
 	}
 
 	ctx, stop := context.WithCancel(context.Background())
@@ -172,18 +174,18 @@ func (r *run) outlast(fault clusterFault) numbers {
 	defer workers.Wait()
 	defer stop()
 	newNames := &grantGaps{last: time.Now()}
-	workers.Go(func() { newNames.lockUntilDone(ctx, clients[0], freshName) })
+	workers.Go(func() { newNames.lockUntilDone(ctx, clients[0], uniqueName) })
 	oneName := &grantGaps{last: time.Now()}
 	for i := range r.workers {
 		workers.Go(func() { oneName.lockUntilDone(ctx, clients[i%len(clients)], func() string { return "contended" }) })
 	}
 	time.Sleep(r.steady / 10)
-	fault.cause(cluster, cluster.MasterOf(firstVoter))
+	fault.inject(cluster, cluster.MasterOf(firstVoter))
 	time.Sleep(r.steady)
 
 	lost := 0
-	for _, k := range held {
-		if k.Err() != nil {
+	for _, lock := range held {
+		if lock.Err() != nil {
 			lost++
 		}
 	}
@@ -206,7 +208,7 @@ func (g *grantGaps) mark() time.Duration {
 	return g.longest
 }
 
-// lockUntilDone holds one lock after the other, each for a millisecond.
+// lockUntilDone acquires locks sequentially until ctx is cancelled, and holds each for a millisecond.
 func (g *grantGaps) lockUntilDone(ctx context.Context, s subject, nextName func() string) {
 	for ctx.Err() == nil {
 		unlock, err := s.lock(ctx, nextName())

@@ -17,10 +17,11 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// programVersion is one version of a program. It runs work while it holds a name.
-type programVersion func(ctx context.Context, name string, work func()) error
+// appVersion is one version of an application. It runs work while holding the named lock.
+type appVersion func(ctx context.Context, name string, work func()) error
 
-// The test follows the steps for a cluster in docs/migration.md. A rolling deployment runs two neighbours side by side.
+// The test follows the cluster migration steps in docs/migration.md. A rolling deployment runs two consecutive versions
+// at the same time, so each such pair must exclude each other.
 func TestMigrationOnACluster(t *testing.T) {
 	redlocktest.RequireServer(t)
 	cluster := redlocktest.NewCluster(t, 3, redlocktest.ClusterReplicas(0))
@@ -35,36 +36,36 @@ func TestMigrationOnACluster(t *testing.T) {
 	withRedsync := deployRedsync(redsync.New(goredis.NewPool(cluster.Client())))
 	withRedislock := deployRedislock(redislock.New(cluster.Client()))
 	withBestEffort := deployLocker(open(redlock.WithBestEffort()))
-	withBoth := deployBoth(open(redlock.WithBestEffort()), open())
-	withVoters := deployLocker(open())
+	withBoth := deployBothLocks(open(redlock.WithBestEffort()), open())
+	withDefaults := deployLocker(open())
 
-	for name, neighbours := range map[string][2]programVersion{
+	for name, versions := range map[string][2]appVersion{
 		"redsync, best effort":   {withRedsync, withBestEffort},
 		"redislock, best effort": {withRedislock, withBestEffort},
 		"redsync, both":          {withRedsync, withBoth},
 		"redislock, both":        {withRedislock, withBoth},
 		"best effort, both":      {withBestEffort, withBoth},
-		"both, voters":           {withBoth, withVoters},
+		"both, default options":  {withBoth, withDefaults},
 	} {
-		if overlaps := countOverlaps(t, name, neighbours); overlaps > 0 {
+		if overlaps := countOverlaps(t, name, versions); overlaps > 0 {
 			t.Errorf("%s: two holders, %d times", name, overlaps)
 		}
 	}
 
-	// The control skips the step with both locks.
+	// Negative control: skipping the version that holds both locks must result in two holders.
 	hadTwoHolders := false
 	err := withRedsync(t.Context(), "control", func() {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
-		_ = withVoters(ctx, "control", func() { hadTwoHolders = true })
+		_ = withDefaults(ctx, "control", func() { hadTwoHolders = true })
 	})
 	if err != nil || !hadTwoHolders {
 		t.Errorf("control: two holders: %t; error: %v", hadTwoHolders, err)
 	}
 }
 
-// countOverlaps lets two callers of each version compete, and returns how often one found another at work.
-func countOverlaps(t *testing.T, name string, versions [2]programVersion) int32 {
+// countOverlaps makes two callers of each version contend for a lock, and returns how often their work overlapped.
+func countOverlaps(t *testing.T, name string, versions [2]appVersion) int32 {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	var holders, overlaps atomic.Int32
@@ -89,9 +90,9 @@ func countOverlaps(t *testing.T, name string, versions [2]programVersion) int32 
 	return overlaps.Load()
 }
 
-func deployRedsync(locks *redsync.Redsync) programVersion {
+func deployRedsync(locks *redsync.Redsync) appVersion {
 	return func(ctx context.Context, name string, work func()) error {
-		mutex := locks.NewMutex(name, redsync.WithExpiry(time.Minute), patient, redsync.WithRetryDelay(5*time.Millisecond))
+		mutex := locks.NewMutex(name, redsync.WithExpiry(time.Minute), retryForever, redsync.WithRetryDelay(5*time.Millisecond))
 		if err := mutex.LockContext(ctx); err != nil {
 			return err
 		}
@@ -101,7 +102,7 @@ func deployRedsync(locks *redsync.Redsync) programVersion {
 	}
 }
 
-func deployRedislock(locks *redislock.Client) programVersion {
+func deployRedislock(locks *redislock.Client) appVersion {
 	return func(ctx context.Context, name string, work func()) error {
 		lock, err := locks.Obtain(ctx, name, time.Minute, &redislock.Options{RetryStrategy: redislock.LinearBackoff(5 * time.Millisecond)})
 		if err != nil {
@@ -112,7 +113,7 @@ func deployRedislock(locks *redislock.Client) programVersion {
 	}
 }
 
-func deployLocker(locker *redlock.Locker) programVersion {
+func deployLocker(locker *redlock.Locker) appVersion {
 	return func(ctx context.Context, name string, work func()) error {
 		return locker.Do(ctx, name, func(context.Context, *redlock.Lock) error {
 			work()
@@ -121,10 +122,10 @@ func deployLocker(locker *redlock.Locker) programVersion {
 	}
 }
 
-func deployBoth(plain, voters *redlock.Locker) programVersion {
+func deployBothLocks(bestEffort, guarded *redlock.Locker) appVersion {
 	return func(ctx context.Context, name string, work func()) error {
-		return plain.Do(ctx, name, func(ctx context.Context, _ *redlock.Lock) error {
-			return deployLocker(voters)(ctx, name, work)
+		return bestEffort.Do(ctx, name, func(ctx context.Context, _ *redlock.Lock) error {
+			return deployLocker(guarded)(ctx, name, work)
 		})
 	}
 }

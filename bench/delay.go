@@ -8,12 +8,12 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// delayed returns a proxy that adds a round trip to the way to a server, half of it in each
-// direction. Closing it refuses new connections; the others end with their client or server.
+// startDelayProxy starts a proxy to addr that adds half of roundTrip in each direction. Closing the listener refuses
+// new connections. Existing connections last until their client or server closes them.
 //
-// The proxy of redlocktest is not exact enough here: its timers make 6.5 to 9 ms of 6, and more
-// for a busy library than for an idle one. It also has one delay for all clients of a node.
-func delayed(addr string, roundTrip time.Duration) net.Listener {
+// The redlocktest proxy is not precise enough here: its timers turn 6 ms into 6.5 to 9 ms, and add more for a busy
+// library than for an idle one. It also applies the same delay to all clients of a node.
+func startDelayProxy(addr string, roundTrip time.Duration) net.Listener {
 	listener := must(net.Listen("tcp", "127.0.0.1:0"))
 	go func() {
 		for {
@@ -33,11 +33,11 @@ func delayed(addr string, roundTrip time.Duration) net.Listener {
 	return listener
 }
 
-// delayedAddrs returns the addresses of proxies that add a round trip to each node.
-func delayedAddrs(fleet *redlocktest.Fleet, trip time.Duration) (addrs []string, closeProxies func()) {
+// startDelayProxies starts a delay proxy for each node and returns the proxies' addresses.
+func startDelayProxies(fleet *redlocktest.Fleet, trip time.Duration) (addrs []string, closeProxies func()) {
 	var proxies []net.Listener
 	for _, n := range fleet.Nodes() {
-		proxy := delayed(n.Addr(), trip)
+		proxy := startDelayProxy(n.Addr(), trip)
 		proxies = append(proxies, proxy)
 		addrs = append(addrs, proxy.Addr().String())
 	}
@@ -48,21 +48,21 @@ func delayedAddrs(fleet *redlocktest.Fleet, trip time.Duration) (addrs []string,
 	}
 }
 
-// parcel is what one Read returned, and when it is to be passed on.
-type parcel struct {
+// chunk is the data from one Read, and the time at which to forward it.
+type chunk struct {
 	data []byte
 	due  time.Time
 }
 
-// forward copies one direction of a connection. It reads on while earlier bytes are
-// under way, so that their delays do not add up.
+// forward copies one direction of a connection. It keeps reading while earlier chunks are delayed, so that the delays
+// do not accumulate.
 func forward(from, to net.Conn, delay time.Duration) {
-	parcels := make(chan parcel, 1024)
-	defer close(parcels)
+	chunks := make(chan chunk, 1024)
+	defer close(chunks)
 	go func() {
-		deliver(parcels, to)
+		deliver(chunks, to)
 		_ = to.Close()
-		for range parcels { // After an error the reader must not block.
+		for range chunks { // After an error the reader must not block.
 		}
 	}()
 	buf := make([]byte, 64<<10)
@@ -72,22 +72,22 @@ func forward(from, to net.Conn, delay time.Duration) {
 			return
 		}
 		due := time.Now().Add(delay)
-		parcels <- parcel{slices.Clone(buf[:n]), due}
+		chunks <- chunk{slices.Clone(buf[:n]), due}
 	}
 }
 
-// deliver writes each parcel when it is due, up to the first error.
-func deliver(parcels <-chan parcel, to net.Conn) {
+// deliver writes each chunk when it is due. It stops at the first error.
+func deliver(chunks <-chan chunk, to net.Conn) {
 	timer, err := newAlarm()
 	if err != nil {
 		return
 	}
 	defer timer.close()
-	for p := range parcels {
-		if timer.sleep(time.Until(p.due)) != nil {
+	for c := range chunks {
+		if timer.sleep(time.Until(c.due)) != nil {
 			return
 		}
-		if _, err := to.Write(p.data); err != nil {
+		if _, err := to.Write(c.data); err != nil {
 			return
 		}
 	}

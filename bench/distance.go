@@ -8,15 +8,16 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// distance measures one goroutine on nodes that are as far away as in another zone. On loopback, CPU time decides.
-func distance(r *run) {
+// distanceSuite measures one goroutine with the network latency of another availability zone. On loopback, CPU time
+// would dominate the result.
+func distanceSuite(r *run) {
 	const trip = time.Millisecond
-	fleet := start(5)
+	fleet := startFleet(5)
 	defer fleet.Close()
 	bootstrapAMinuteAgo(fleet, nil)
 	var addrs, urls []string
 	for _, n := range fleet.Nodes() {
-		proxy := delayed(n.Addr(), trip)
+		proxy := startDelayProxy(n.Addr(), trip)
 		defer proxy.Close()
 		addrs = append(addrs, proxy.Addr().String())
 		urls = append(urls, "redis://"+proxy.Addr().String())
@@ -27,13 +28,17 @@ func distance(r *run) {
 		}
 		return clients
 	}
-	columns := []string{"`redlock`", "redsync", reference}
-	subjects := []subject{using(must(redlock.Open(urls))), redsyncOn(connect()), redsyncOn(connect(), failFast)}
+	columns := []string{"`redlock`", "redsync", baselineName}
+	subjects := []subject{
+		newRedlockSubject(must(redlock.Open(urls))),
+		newRedsyncSubject(connect()),
+		newRedsyncSubject(connect(), failFast),
+	}
 	for i := range subjects {
 		subjects[i].fleet = fleet
 		defer subjects[i].close()
 	}
-	r.raceOf(subjects, []int{1}, func(_ int, all []series) {
+	r.compareSubjects(subjects, []int{1}, func(_ int, all []series) {
 		base := all[len(all)-1]
 		for i, s := range all {
 			n := numbers{"rate": s.median("rate"), "ratio": s.ratio("rate", base), "failed": s.sum("failed")}
@@ -42,5 +47,5 @@ func distance(r *run) {
 	})
 	r.note("Lock/unlock cycles per second. Values in parentheses are ratios to %s in the same round. A proxy adds %v "+
 		"to each round trip. %s",
-		reference, trip, r.where())
+		baselineName, trip, r.setupNote())
 }

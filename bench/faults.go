@@ -17,120 +17,153 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// The suites in which nodes are slow, stopped or dead.
+// This file contains the suites in which nodes are slow, suspended or killed.
 
-// dogged waits for every node, a stopped one too: there it takes seconds for a call, and is asked a few times only.
-const dogged = "redsync"
+// blockingRedsyncName names the candidate that waits for every node, even a suspended one. Each call then takes
+// seconds, so the suite makes only a few.
+const blockingRedsyncName = "redsync"
 
-var variants = []entrant{
-	{"`redlock.New`", 5, func(fleet *redlocktest.Fleet) subject { return using(must(redlock.New(fleet.Clients()))) }},
-	{"`redlock.Open`", 5, ours()},
-	{dogged, 5, rival(defaults)},
-	{reference, 5, rival(defaults, failFast)},
-	{"redsync, tuned clients", 5, rival(tuned)},
+var faultCandidates = []candidate{
+	{"`redlock.New`", 5, func(fleet *redlocktest.Fleet) subject { return newRedlockSubject(must(redlock.New(fleet.Clients()))) }},
+	{"`redlock.Open`", 5, redlockOpener()},
+	{blockingRedsyncName, 5, redsyncOpener(defaultClients)},
+	{baselineName, 5, redsyncOpener(defaultClients, failFast)},
+	{"redsync, tuned clients", 5, redsyncOpener(tunedClients)},
 }
 
-// episode is a fault of the last nodes of a fleet.
-type episode struct {
+// nodeFault is a fault that affects the last nodes of a fleet.
+type nodeFault struct {
 	name         string
-	nodes        int
-	strike, heal func(*server)
-	// The fault lasts for warmup before it is measured, so that whoever learns from it has learnt.
-	// After recovery every node is in use again.
-	warmup, recovery time.Duration
-	hangs            bool
+	nodes        int // number of affected nodes
+	inject, heal func(*server)
+	// warmup is how long the fault lasts before it is measured, so that a library has time to adapt to it.
+	warmup time.Duration
+	// recovery is how long it takes after heal until every node is in use again.
+	recovery time.Duration
+	// hangs is true if requests to the affected nodes block.
+	hangs bool
 }
 
 type server = redlocktest.Node
 
 func delay(d time.Duration) func(*server) { return func(n *server) { n.Delay(d) } }
-func restart(n *server)                   { check(n.Restart()) }
+func restart(n *server)                   { abortOnError(n.Restart()) }
 
-func faults(r *run) {
-	r.episode(episode{name: "all five well"})
-	r.episode(episode{"one 50 ms away in each direction", 1, delay(50 * time.Millisecond), delay(0), time.Second, time.Second / 5, false},
-		redlocktest.Proxied())
-	r.episode(episode{"one stopped (SIGSTOP)", 1, (*server).Pause, (*server).Resume, 2 * time.Second, 1500 * time.Millisecond, true})
-	r.episode(episode{"two killed", 2, (*server).Kill, restart, time.Second, 12 * time.Second, false}) // a quarantine is 10 s
-	for _, v := range variants {
-		fmt.Fprintln(progress, v.name)
-		alone(v.open, func(s subject) { r.noMajority(v.name, s) })
-		if v.name != dogged {
-			alone(v.open, func(s subject) { r.pileUp(v.name, s) })
+// faultsSuite compares latency, errors and leftover keys and goroutines under node faults.
+func faultsSuite(r *run) {
+	r.measureFault(nodeFault{name: "all five well"})
+	r.measureFault(nodeFault{
+		name:     "one 50 ms away in each direction",
+		nodes:    1,
+		inject:   delay(50 * time.Millisecond),
+		heal:     delay(0),
+		warmup:   time.Second,
+		recovery: time.Second / 5,
+	}, redlocktest.Proxied())
+	r.measureFault(nodeFault{
+		name:     "one stopped (SIGSTOP)",
+		nodes:    1,
+		inject:   (*server).Pause,
+		heal:     (*server).Resume,
+		warmup:   2 * time.Second,
+		recovery: 1500 * time.Millisecond,
+		hangs:    true,
+	})
+	r.measureFault(nodeFault{
+		name:     "two killed",
+		nodes:    2,
+		inject:   (*server).Kill,
+		heal:     restart,
+		warmup:   time.Second,
+		recovery: 12 * time.Second, // The quarantine lasts 10 s.
+	})
+	for _, c := range faultCandidates {
+		fmt.Fprintln(progress, c.name)
+		withSubject(c.open, func(s subject) { r.measureQuorumLoss(c.name, s) })
+		if c.name != blockingRedsyncName {
+			withSubject(c.open, func(s subject) { r.measureGoroutineGrowth(c.name, s) })
 		}
-		alone(v.open, func(s subject) { r.keysOfSlow(v.name, s) }, redlocktest.Proxied())
-		alone(v.open, func(s subject) { r.keysOfCancelled(v.name, s) }, redlocktest.Proxied())
+		withSubject(c.open, func(s subject) { r.countKeysAfterSlowNode(c.name, s) }, redlocktest.Proxied())
+		withSubject(c.open, func(s subject) { r.countKeysAfterCancellation(c.name, s) }, redlocktest.Proxied())
 	}
 	r.note("Lock/unlock cycle latency (p50 / p99 / maximum, in ms), with p50 and p99 relative to the same nodes when "+
 		"healthy in parentheses. The benchmark uses five nodes, %d goroutines, unique lock names, no hold time "+
 		"and default options. %s Delays are added by a proxy, which is also present in each variant's healthy "+
-		"baseline.", r.workers, r.where())
+		"baseline.", r.workers, r.setupNote())
 	r.note("Clients use the default go-redis options, including for `redlock.New`. Tuned clients are configured like " +
 		"those of `redlock.Open`, with 250 ms timeouts and no retries.")
 	r.note("redsync with default clients blocks on the suspended node, so this case was measured only once, with %d "+
 		"calls.", r.workers)
 }
 
-// episode measures every variant, well and under the fault.
-func (r *run) episode(e episode, opts ...redlocktest.Option) {
-	enter(variants, func(subjects []subject) {
+// measureFault measures every candidate, first on healthy nodes and then under the fault.
+func (r *run) measureFault(fault nodeFault, opts ...redlocktest.Option) {
+	withSubjects(faultCandidates, func(subjects []subject) {
 		for _, s := range subjects {
-			s.pairs(r.workers, r.each/4)
+			s.measureCycles(r.workers, r.duration/4)
 		}
-		well := make([]series, len(variants))
+		healthy := make([]series, len(faultCandidates))
 		var recovered time.Time
-		ill := r.inTurns(e.name, len(variants), func(i int) numbers {
+		faulty := r.interleave(fault.name, len(faultCandidates), func(i int) numbers {
 			time.Sleep(time.Until(recovered))
-			s, slow := subjects[i], e.hangs && variants[i].name == dogged
-			well[i] = append(well[i], s.pairs(r.workers, r.each))
-			if e.nodes == 0 || slow && len(well[i]) > 1 {
+			s := subjects[i]
+			slow := fault.hangs && faultCandidates[i].name == blockingRedsyncName
+			healthy[i] = append(healthy[i], s.measureCycles(r.workers, r.duration))
+			if fault.nodes == 0 || slow && len(healthy[i]) > 1 {
 				return nil
 			}
-			calm := runtime.NumGoroutine()
-			for _, n := range s.fleet.Nodes()[5-e.nodes:] {
-				e.strike(n)
+			idleGoroutines := runtime.NumGoroutine()
+			for _, n := range s.fleet.Nodes()[5-fault.nodes:] {
+				fault.inject(n)
 			}
 			if !slow {
-				s.pairs(r.workers, e.warmup)
+				s.measureCycles(r.workers, fault.warmup)
 			}
-			got := s.pairs(r.workers, r.each)
-			for _, n := range s.fleet.Nodes()[5-e.nodes:] {
-				e.heal(n)
+			got := s.measureCycles(r.workers, r.duration)
+			for _, n := range s.fleet.Nodes()[5-fault.nodes:] {
+				fault.heal(n)
 			}
-			drain(calm)
-			recovered = time.Now().Add(e.recovery)
+			waitForGoroutines(idleGoroutines)
+			recovered = time.Now().Add(fault.recovery)
 			return got
 		})
-		for i, v := range variants {
-			r.setTimes(e.name, v.name, ill[i], well[i])
+		for i, c := range faultCandidates {
+			r.setLatencies(fault.name, c.name, faulty[i], healthy[i])
 		}
 	}, opts...)
 }
 
-func (t *table) setTimes(row, column string, ill, well series) {
-	s, text := well, "$p50 / $p99[ / $max]"
-	if ill != nil {
-		s, text = ill, text+"[ (×${p50 ratio}, ×${p99 ratio})]"
+// setLatencies fills a cell with the latencies under a fault and their ratios to the healthy latencies. If faulty is
+// nil, the cell shows the healthy latencies.
+func (t *table) setLatencies(row, column string, faulty, healthy series) {
+	s := healthy
+	text := "$p50 / $p99[ / $max]"
+	if faulty != nil {
+		s = faulty
+		text += "[ (×${p50 ratio}, ×${p99 ratio})]"
 	}
 	n := s.medians("p50", "p99", "max")
-	if n["pairs"], n["errors"] = s.sum("pairs"), s.sum("failed"); ill != nil {
+	n["pairs"] = s.sum("pairs")
+	n["errors"] = s.sum("failed")
+	if faulty != nil {
 		for _, q := range []string{"p50", "p99"} {
-			n["well "+q], n[q+" ratio"] = well.median(q), n.get(q)/well.median(q)
+			n["well "+q] = healthy.median(q)
+			n[q+" ratio"] = n.get(q) / healthy.median(q)
 		}
 	}
 	t.set(row, column, text+"|${errors.0} of ${pairs.0} failed", n)
 }
 
-// drain waits until the goroutines that calls have left behind are gone, down to the number before.
-func drain(before int) {
+// waitForGoroutines waits up to 30 s for the number of goroutines to fall back to about its earlier value.
+func waitForGoroutines(before int) {
 	for end := time.Now().Add(30 * time.Second); runtime.NumGoroutine() > before+20 && time.Now().Before(end); {
 		time.Sleep(20 * time.Millisecond)
 	}
 }
 
-// noMajority kills three nodes and looks at what the caller is told.
-func (r *run) noMajority(column string, s subject) {
-	s.pairs(r.workers, r.each/4)
+// measureQuorumLoss kills three nodes, and records how fast calls fail and whether their errors identify those nodes.
+func (r *run) measureQuorumLoss(column string, s subject) {
+	s.measureCycles(r.workers, r.duration/4)
 	for _, n := range s.fleet.Nodes()[2:] {
 		n.Kill()
 	}
@@ -138,7 +171,7 @@ func (r *run) noMajority(column string, s subject) {
 	n := numbers{"tries": 20, "locked": 0, "named": 0}
 	for range 20 {
 		began := time.Now()
-		_, err := s.try(context.Background(), freshName())
+		_, err := s.tryLock(context.Background(), uniqueName())
 		took.Took = append(took.Took, time.Since(began))
 		named := errors.Is(err, redlock.ErrNoQuorum)
 		for i, node := range s.fleet.Nodes() {
@@ -151,126 +184,142 @@ func (r *run) noMajority(column string, s subject) {
 		}
 	}
 	text := "error"
-	if n["max"] = times(took).get("max"); n.get("named") > 0 {
+	n["max"] = quantiles(took).get("max")
+	if n.get("named") > 0 {
 		text = "`ErrNoQuorum`[, ${named.0} of 20 identify all three nodes,]"
 	}
-	r.set("three killed[: the answer]", column, text+times(took).format(" in $p50 / $p99[ / $max]")+"|${locked.0} of 20 acquired", n)
+	r.set("three killed[: the answer]", column, text+quantiles(took).format(" in $p50 / $p99[ / $max]")+"|${locked.0} of 20 acquired", n)
 }
 
-// pileUp counts the goroutines behind a stopped node, beside those of a steady load.
-func (r *run) pileUp(column string, s subject) {
+// measureGoroutineGrowth counts the goroutines that accumulate under a steady load while one node is suspended. It
+// excludes the goroutines that generate the load.
+func (r *run) measureGoroutineGrowth(column string, s subject) {
 	const rate, workers = 1000, 64
-	s.pairs(r.workers, r.each/4)
-	calm, most := runtime.NumGoroutine(), 0
+	s.measureCycles(r.workers, r.duration/4)
+	idleGoroutines := runtime.NumGoroutine()
+	peakGoroutines := 0
 	s.fleet.Node(4).Pause()
-	var due, won atomic.Int64
+	var due, acquired atomic.Int64
 	began := time.Now()
-	during(time.Millisecond, func() { most = max(most, runtime.NumGoroutine()-calm-workers-1) }, func() {
+	sample := func() { peakGoroutines = max(peakGoroutines, runtime.NumGoroutine()-idleGoroutines-workers-1) }
+	sampleDuring(time.Millisecond, sample, func() {
 		_, _ = load.Run(workers, r.steady, func(int) (time.Duration, error) {
 			at := time.Duration(due.Add(1)) * time.Second / rate
-			if time.Sleep(at - time.Since(began)); at <= r.steady && s.pair(context.Background()) == nil {
-				won.Add(1)
+			time.Sleep(at - time.Since(began))
+			if at <= r.steady && s.lockAndUnlock(context.Background()) == nil {
+				acquired.Add(1)
 			}
 			return 0, nil
 		})
 	})
 	s.fleet.Node(4).Resume()
-	drain(calm)
+	waitForGoroutines(idleGoroutines)
 	r.set(fmt.Sprintf("one stopped, %d locks/s for %v: goroutines at most", rate, r.steady), column,
-		fmt.Sprintf("%d[ (%.0f locks/s)]", most, float64(won.Load())/r.steady.Seconds()),
-		numbers{"goroutines": float64(most), "locks": float64(won.Load())})
+		fmt.Sprintf("%d[ (%.0f locks/s)]", peakGoroutines, float64(acquired.Load())/r.steady.Seconds()),
+		numbers{"goroutines": float64(peakGoroutines), "locks": float64(acquired.Load())})
 }
 
-func (r *run) keysOfSlow(column string, s subject) {
-	check(s.pair(context.Background()))
+func (r *run) countKeysAfterSlowNode(column string, s subject) {
+	abortOnError(s.lockAndUnlock(context.Background()))
 	s.fleet.Node(4).Delay(50 * time.Millisecond)
 	for range 200 {
-		check(s.pair(context.Background()))
+		abortOnError(s.lockAndUnlock(context.Background()))
 	}
-	r.keysLeft("200 locks, one node 50 ms away", column, s)
+	r.setRemainingKeys("200 locks, one node 50 ms away", column, s)
 }
 
-func (r *run) keysOfCancelled(column string, s subject) {
-	check(s.pair(context.Background()))
+func (r *run) countKeysAfterCancellation(column string, s subject) {
+	abortOnError(s.lockAndUnlock(context.Background()))
 	for _, n := range s.fleet.Nodes() {
 		n.Delay(time.Millisecond)
 	}
 	var made atomic.Int64
-	atOnce(r.workers, time.Hour, func(ctx context.Context, _ int) error {
+	runConcurrently(r.workers, time.Hour, func(ctx context.Context, _ int) error {
 		for made.Add(1) <= 600 {
 			ctx, cancel := context.WithTimeout(ctx, rand.N(6*time.Millisecond))
-			_ = s.pair(ctx)
+			_ = s.lockAndUnlock(ctx)
 			cancel()
 		}
 		return nil
 	})
-	r.keysLeft("600 attempts, cancelled at random moments", column, s)
+	r.setRemainingKeys("600 attempts, cancelled at random moments", column, s)
 }
 
-func (r *run) keysLeft(after, column string, s subject) {
+func (r *run) setRemainingKeys(after, column string, s subject) {
 	time.Sleep(time.Second)
 	r.set("keys left 1 s after "+after, column, "${keys.0}", numbers{"keys": float64(len(s.fleet.Keys("bench:*")))})
 }
 
-// strain measures this library alone where nodes hold it up.
-func strain(r *run) {
+// strainSuite measures only this library, with suspended and with distant nodes.
+func strainSuite(r *run) {
 	for _, workers := range []int{8, 64, 256} {
-		alone(ours(), func(s subject) { r.stopped(s, workers) })
+		withSubject(redlockOpener(), func(s subject) { r.measureSuspendedNode(s, workers) })
 	}
 	for _, trip := range []time.Duration{5 * time.Millisecond, 50 * time.Millisecond} {
-		alone(ours(), func(s subject) { r.distant(s, trip) }, redlocktest.Proxied())
+		withSubject(redlockOpener(), func(s subject) { r.measureDistantNodes(s, trip) }, redlocktest.Proxied())
 	}
 	r.note("The benchmark uses five nodes and default options. %s A node is suspended with SIGSTOP under load, so "+
 		"results include the initial timeouts. Network latency is added by a proxy. The ratio compares p50 Lock "+
-		"latency with p50 PING latency to the faster nodes.", r.where())
+		"latency with p50 PING latency to the faster nodes.", r.setupNote())
 }
 
-// stopped compares the throughput with a node that stops under load with that of the moment before.
-func (r *run) stopped(s subject, workers int) {
-	s.pairs(workers, r.each/2)
-	row := "one node stopped, " + many(workers, "goroutines")
-	all := r.inTurns(row, 1, func(int) (ill numbers) {
-		well, calm, most, heap := s.pairs(workers, r.each), runtime.NumGoroutine(), 0, uint64(0)
-		strike := time.AfterFunc(r.each/10, s.fleet.Node(4).Pause)
-		during(20*time.Millisecond, func() { most, heap = max(most, runtime.NumGoroutine()-calm-workers-1), max(heap, memory().HeapAlloc) },
-			func() { ill = s.pairs(workers, r.each) })
-		strike.Stop()
-		s.fleet.Node(4).Resume()
-		time.Sleep(1500 * time.Millisecond) // a probe finds it, debts are paid
-		if ill.get("failed") > 0 {
-			check(fmt.Errorf("%.0f lock/unlock cycles failed while one of five nodes was suspended", ill.get("failed")))
+// measureSuspendedNode suspends a node under load, and compares the throughput with the throughput just before.
+func (r *run) measureSuspendedNode(s subject, workers int) {
+	s.measureCycles(workers, r.duration/2)
+	row := "one node stopped, " + plural(workers, "goroutines")
+	all := r.interleave(row, 1, func(int) (faulty numbers) {
+		healthy := s.measureCycles(workers, r.duration)
+		idleGoroutines := runtime.NumGoroutine()
+		var peakGoroutines int
+		var heap uint64
+		sample := func() {
+			peakGoroutines = max(peakGoroutines, runtime.NumGoroutine()-idleGoroutines-workers-1)
+			heap = max(heap, readMemStats().HeapAlloc)
 		}
-		ill["ratio"], ill["goroutines"], ill["heap_mb"] = ill.get("rate")/well.get("rate"), float64(most), float64(heap)/(1<<20)
-		return ill
+		pauseTimer := time.AfterFunc(r.duration/10, s.fleet.Node(4).Pause)
+		sampleDuring(20*time.Millisecond, sample, func() { faulty = s.measureCycles(workers, r.duration) })
+		pauseTimer.Stop()
+		s.fleet.Node(4).Resume()
+		time.Sleep(1500 * time.Millisecond) // The Locker detects the recovery and sends its pending releases.
+		if faulty.get("failed") > 0 {
+			abortOnError(fmt.Errorf("%.0f lock/unlock cycles failed while one of five nodes was suspended", faulty.get("failed")))
+		}
+		faulty["ratio"] = faulty.get("rate") / healthy.get("rate")
+		faulty["goroutines"] = float64(peakGoroutines)
+		faulty["heap_mb"] = float64(heap) / (1 << 20)
+		return faulty
 	})[0]
 	n := all.medians("rate", "ratio")
-	n["goroutines"], n["heap_mb"] = all.max("goroutines"), all.max("heap_mb")
+	n["goroutines"] = all.max("goroutines")
+	n["heap_mb"] = all.max("heap_mb")
 	r.set(row+": per second (of well); goroutines beside the load, heap at most", "`redlock`",
 		"${rate.0} (${ratio.2}); ${goroutines.0}, ${heap_mb.0} MB", n)
 }
 
-// distant measures Lock on nodes that are a round trip away, and one that is ten.
-func (r *run) distant(s subject, trip time.Duration) {
+// measureDistantNodes measures lock latency when four nodes have the round-trip time trip and the fifth is ten times
+// slower.
+func (r *run) measureDistantNodes(s subject, trip time.Duration) {
 	for _, n := range s.fleet.Nodes() {
 		n.Delay(trip / 2)
 	}
 	s.fleet.Node(4).Delay(5 * trip)
-	ctx, near := context.Background(), redis.NewClient(s.fleet.Node(0).Options())
+	ctx := context.Background()
+	near := redis.NewClient(s.fleet.Node(0).Options())
 	defer near.Close()
 	p50 := func(f func() error) float64 {
-		return times(must(load.Run(1, r.each, func(int) (time.Duration, error) {
+		return quantiles(must(load.Run(1, r.duration, func(int) (time.Duration, error) {
 			began := time.Now()
 			err := f()
 			return time.Since(began), err
 		}))).get("p50")
 	}
 	row := fmt.Sprintf("nodes %v away, one %v", trip, 10*trip)
-	all := r.inTurns(row, 1, func(int) numbers {
+	all := r.interleave(row, 1, func(int) numbers {
 		ping := p50(func() error { return near.Ping(ctx).Err() })
 		lock := p50(func() error {
-			unlock, err := s.try(ctx, freshName())
+			unlock, err := s.tryLock(ctx, uniqueName())
 			if err == nil {
-				time.AfterFunc(r.each, func() { _ = unlock(ctx) }) // when the last was taken
+				time.AfterFunc(r.duration, func() { _ = unlock(ctx) }) // The release happens after the measurement.
 			}
 			return err
 		})

@@ -15,32 +15,32 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// footprint measures what a library costs a program that hardly uses it.
-func footprint(r *run) {
+// footprintSuite measures each library's overhead in an application that rarely uses it.
+func footprintSuite(r *run) {
 	dir := must(os.MkdirTemp("", "bench"))
 	defer os.RemoveAll(dir)
 	base := measureProgram(buildProgram(dir, "goredis"))
 	ourProgram := buildProgram(dir, "redlock")
-	for _, e := range []struct {
+	for _, c := range []struct {
 		name string
 		cost programCost
 		open func([]redis.UniversalClient) subject
 	}{
 		{"`redlock`", measureProgram(ourProgram), func(clients []redis.UniversalClient) subject {
-			return using(must(redlock.New(clients)))
+			return newRedlockSubject(must(redlock.New(clients)))
 		}},
 		{"`redlock`, best effort", measureProgram(ourProgram, "best-effort"), func(clients []redis.UniversalClient) subject {
-			return using(must(redlock.New(clients, redlock.WithBestEffort())))
+			return newRedlockSubject(must(redlock.New(clients, redlock.WithBestEffort())))
 		}},
 		{"redsync", measureProgram(buildProgram(dir, "redsync")), func(clients []redis.UniversalClient) subject {
-			return redsyncOn(clients)
+			return newRedsyncSubject(clients)
 		}},
 	} {
-		size := numbers{"mb": e.cost.binaryMB - base.binaryMB, "ratio": e.cost.binaryMB / base.binaryMB}
-		r.set(e.name, "added to the binary, MB", "${mb.1} (${ratio.2})", size)
-		r.set(e.name, "allocated at initialisation, MB", "${mb.2}", numbers{"mb": e.cost.initMB})
-		r.set(e.name, "bytes sent for one lock", "${bytes.0}", numbers{"bytes": e.cost.bytesSent})
-		r.set(e.name, "idle: a server's commands per second", "${rate.1}", numbers{"rate": idleCommandRate(e.open, r.steady)})
+		size := numbers{"mb": c.cost.binaryMB - base.binaryMB, "ratio": c.cost.binaryMB / base.binaryMB}
+		r.set(c.name, "added to the binary, MB", "${mb.1} (${ratio.2})", size)
+		r.set(c.name, "allocated at initialisation, MB", "${mb.2}", numbers{"mb": c.cost.initMB})
+		r.set(c.name, "bytes sent for one lock", "${bytes.0}", numbers{"bytes": c.cost.bytesSent})
+		r.set(c.name, "idle: a server's commands per second", "${rate.1}", numbers{"rate": idleCommandRate(c.open, r.steady)})
 	}
 	r.note("Values in parentheses are binary sizes relative to a program that uses only go-redis (%.1f MB). "+
 		"Allocations and bytes sent are totals for a process that acquires and releases one lock on a server with "+
@@ -59,7 +59,7 @@ func buildProgram(dir, program string) string {
 func mustRun(command *exec.Cmd) string {
 	output, err := command.CombinedOutput()
 	if err != nil {
-		check(fmt.Errorf("%s: %w: %s", command, err, output))
+		abortOnError(fmt.Errorf("%s: %w: %s", command, err, output))
 	}
 	return string(output)
 }
@@ -71,7 +71,7 @@ type programCost struct {
 
 // measureProgram runs a program twice on a new server. It measures the second run, which finds its scripts cached.
 func measureProgram(binary string, options ...string) programCost {
-	fleet := start(1)
+	fleet := startFleet(1)
 	defer fleet.Close()
 	bootstrapAMinuteAgo(fleet, nil)
 	args := append([]string{fleet.Node(0).Addr()}, options...)
@@ -94,7 +94,7 @@ var initTraceLine = regexp.MustCompile(`(?m)^init .* clock, (\d+) bytes, \d+ all
 func initBytes(trace string) float64 {
 	lines := initTraceLine.FindAllStringSubmatch(trace, -1)
 	if len(lines) == 0 {
-		check(fmt.Errorf("found no GODEBUG=inittrace=1 lines in %q", trace))
+		abortOnError(fmt.Errorf("found no GODEBUG=inittrace=1 lines in %q", trace))
 	}
 	var total float64
 	for _, line := range lines {
@@ -107,7 +107,7 @@ func initBytes(trace string) float64 {
 func bytesReceived(addr string, f func()) float64 {
 	client := redis.NewClient(&redis.Options{Addr: addr})
 	defer client.Close()
-	ownBytes := len(resp(nil, "info", "stats")) // The second count includes its own request.
+	ownBytes := len(appendCommand(nil, "info", "stats")) // The second count includes its own request.
 	before := readStat(client, "total_net_input_bytes")
 	f()
 	return readStat(client, "total_net_input_bytes") - before - float64(ownBytes)
@@ -116,20 +116,20 @@ func bytesReceived(addr string, f func()) float64 {
 // readStat returns a counter of INFO stats.
 func readStat(client *redis.Client, counter string) float64 {
 	info := client.InfoMap(context.Background(), "stats")
-	check(info.Err())
+	abortOnError(info.Err())
 	return must(strconv.ParseFloat(info.Item("Stats", counter), 64))
 }
 
 // idleCommandRate returns the commands per second that a server runs for a client which has locked and unlocked once.
 func idleCommandRate(open func([]redis.UniversalClient) subject, idle time.Duration) float64 {
 	ctx := context.Background()
-	fleet := start(1)
+	fleet := startFleet(1)
 	defer fleet.Close()
 	client := redis.NewClient(&redis.Options{Addr: fleet.Node(0).Addr()})
 	defer client.Close()
 	s := open([]redis.UniversalClient{client})
 	defer s.close()
-	check(s.pair(ctx))
+	abortOnError(s.lockAndUnlock(ctx))
 
 	const ownCommands = 1 // The second count includes the INFO of the first.
 	before := readStat(client, "total_commands_processed")

@@ -5,6 +5,7 @@ import (
 	"net"
 	"testing"
 
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
@@ -16,7 +17,7 @@ the program wrote 7 bytes
 	if got := initBytes(trace); got != 2400 {
 		t.Errorf("got %v bytes, want 2400", got)
 	}
-	want(t, attempt(func() { initBytes("another format") }), "found no GODEBUG=inittrace=1 lines")
+	require.ErrorContains(t, catchAbort(func() { initBytes("another format") }), "found no GODEBUG=inittrace=1 lines")
 }
 
 func TestBytesReceivedExcludesItsOwnRequests(t *testing.T) {

@@ -12,13 +12,13 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// longLease is the length of the locks that the suite "long" leaves on the nodes.
+// longLease is the duration of the leases in the "long" suite.
 const longLease = 30 * time.Minute
 
-// longLocks empties three nodes one after the other, under one detached lease and under many.
-func longLocks(r *run) {
+// longLocksSuite restarts three nodes without their data, one at a time, while one or many detached leases are held.
+func longLocksSuite(r *run) {
 	counts := []int{1, r.locks}
-	measured := r.inTurns("long locks", len(counts), func(i int) numbers { return r.emptyNodesUnderLeases(counts[i]) })
+	measured := r.interleave("long locks", len(counts), func(i int) numbers { return r.measureDataLoss(counts[i]) })
 	for i, row := range []string{"one lease", fmt.Sprintf("many leases[ (%d)]", r.locks)} {
 		s := measured[i]
 		r.set(row, "votes again after, s", "$median / $longest", numbers{"median": s.median("back"), "longest": s.max("back")})
@@ -31,19 +31,19 @@ func longLocks(r *run) {
 		"lock and resumes each lease.", longLease, r.rounds)
 }
 
-// emptyNodesUnderLeases plays one round on a new fleet.
-func (r *run) emptyNodesUnderLeases(count int) numbers {
-	fleet := start(3)
+// measureDataLoss runs one round on a new fleet with count leases.
+func (r *run) measureDataLoss(count int) numbers {
+	fleet := startFleet(3)
 	defer fleet.Close()
-	patient := redlock.WithNodeTimeout(250 * time.Millisecond) // This is the default, also if --ttl is shorter.
-	client := using(must(redlock.Open(fleet.URLs(), redlock.WithTTL(r.ttl), redlock.WithMinQuarantine(r.ttl), patient)))
+	nodeTimeout := redlock.WithNodeTimeout(250 * time.Millisecond) // Keep the default even if --ttl is shorter.
+	client := newRedlockSubject(must(redlock.Open(fleet.URLs(), redlock.WithTTL(r.ttl), redlock.WithMinQuarantine(r.ttl), nodeTimeout)))
 	defer client.close()
 	leaseName := func(i int) string { return fmt.Sprint("lease:", i) }
 	values := make([]string, count)
 	failures := countFailures(count, func(ctx context.Context, i int) error {
-		k, err := client.locker.Lock(ctx, leaseName(i), redlock.Lease(longLease))
+		lock, err := client.locker.Lock(ctx, leaseName(i), redlock.Lease(longLease))
 		if err == nil {
-			values[i], err = k.Detach()
+			values[i], err = lock.Detach()
 		}
 		return err
 	})
@@ -51,30 +51,31 @@ func (r *run) emptyNodesUnderLeases(count int) numbers {
 		panic(fmt.Errorf("failed to acquire %v leases", failures))
 	}
 
-	result := emptyEachNode(fleet, client)
+	result := restartEachNodeEmpty(fleet, client)
 	refusals := countFailures(count, func(ctx context.Context, i int) error {
 		_, err := client.locker.TryLock(ctx, leaseName(i))
 		return err
 	})
 	result["grants"] = float64(count) - refusals
 	result["lost"] = countFailures(count, func(ctx context.Context, i int) error {
-		k, err := client.locker.Resume(ctx, leaseName(i), values[i])
+		lock, err := client.locker.Resume(ctx, leaseName(i), values[i])
 		if err != nil {
 			return err
 		}
-		return k.Unlock(ctx)
+		return lock.Unlock(ctx)
 	})
 	return result
 }
 
-// emptyEachNode restarts each node without its data, and waits until it votes. The client locks new names meanwhile.
-func emptyEachNode(fleet *redlocktest.Fleet, client subject) numbers {
+// restartEachNodeEmpty restarts each node without its data and waits until it votes again. Meanwhile, the client keeps
+// acquiring new locks.
+func restartEachNodeEmpty(fleet *redlocktest.Fleet, client subject) numbers {
 	ctx, stop := context.WithCancel(context.Background())
 	var worker sync.WaitGroup
 	defer worker.Wait()
 	defer stop()
 	otherLocks := &grantGaps{last: time.Now()}
-	worker.Go(func() { otherLocks.lockUntilDone(ctx, client, freshName) })
+	worker.Go(func() { otherLocks.lockUntilDone(ctx, client, uniqueName) })
 
 	var slowest time.Duration
 	for _, n := range fleet.Nodes() {
@@ -98,11 +99,11 @@ func hasCaughtUp(ctx context.Context, n *redlocktest.Node) bool {
 	return epoch.CaughtUp
 }
 
-// countFailures makes n calls, a thousand at once, and returns how many have failed.
+// countFailures makes n calls in concurrent batches of 1,000, and returns how many failed.
 func countFailures(n int, call func(ctx context.Context, i int) error) (failures float64) {
 	const batch = 1000
 	for first := 0; first < n; first += batch {
-		failures += atOnce(min(batch, n-first), time.Minute, func(ctx context.Context, i int) error { return call(ctx, first+i) })
+		failures += runConcurrently(min(batch, n-first), time.Minute, func(ctx context.Context, i int) error { return call(ctx, first+i) })
 	}
 	return failures
 }

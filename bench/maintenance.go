@@ -13,7 +13,8 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// The suite that holds routine maintenance against its aims. Its clients are in maintenance_clients.go.
+// This file contains the suite that checks routine maintenance against downtime targets. Its clients are in
+// maintenance_clients.go.
 
 // The tests replace these, since each event takes up to a minute.
 var (
@@ -25,7 +26,7 @@ var (
 const (
 	// heldInMaintenance is how many locks each library holds throughout an event.
 	heldInMaintenance = 12
-	// attemptInterval is how often each library tries to lock a new name.
+	// attemptInterval is how often each library tries to acquire a new lock.
 	attemptInterval = 100 * time.Millisecond
 	// recoveryTimeout limits the wait for a library's first lock, before an event and after it.
 	recoveryTimeout = time.Minute
@@ -35,36 +36,36 @@ const (
 type library string
 
 const (
-	ourLibrary   library = "`redlock`"
-	rivalLibrary library = "redsync"
+	redlockLibrary library = "`redlock`"
+	redsyncLibrary library = "redsync"
 )
 
 // key returns the key of one of the library's numbers in a round: "refused", "lost", or "pause" in seconds.
 func (l library) key(number string) string { return string(l) + " " + number }
 
-// meetsAim judges the library's numbers of one round.
-func (l library) meetsAim(event maintenance.Event, n numbers) bool {
+// meetsTarget reports whether the library's results in one round meet the event's target.
+func (l library) meetsTarget(event maintenance.Event, n numbers) bool {
 	return n.get(l.key("refused")) == 0 && n.get(l.key("lost")) == 0 && n.get(l.key("pause")) <= event.MaxPause.Seconds()
 }
 
-// routineMaintenance plays each event on servers of its own, which this library and redsync use at the same time.
-func routineMaintenance(r *run) {
+// maintenanceSuite runs each event on separate servers, which this library and redsync use at the same time.
+func maintenanceSuite(r *run) {
 	events := slices.DeleteFunc(slices.Clone(maintenanceEvents), func(e maintenance.Event) bool { return !r.selects(e.Name) })
 	measured := make([]series, len(events))
 	for round := range r.rounds {
 		fmt.Fprintf(progress, "maintenance, round %d of %d\n", round+1, r.rounds)
-		// The events run side by side, because they mostly wait.
+		// The events run concurrently, because they mostly wait.
 		errs := make([]error, len(events))
-		var playing sync.WaitGroup
+		var running sync.WaitGroup
 		for i, event := range events {
-			playing.Go(func() {
-				if err := attempt(func() { measured[i] = append(measured[i], r.liveThrough(event)) }); err != nil {
+			running.Go(func() {
+				if err := catchAbort(func() { measured[i] = append(measured[i], r.measureEvent(event)) }); err != nil {
 					errs[i] = fmt.Errorf("%s: %w", r.label(event.Name), err)
 				}
 			})
 		}
-		playing.Wait()
-		check(errors.Join(errs...))
+		running.Wait()
+		abortOnError(errors.Join(errs...))
 	}
 	met := 0
 	for i, event := range events {
@@ -75,12 +76,12 @@ func routineMaintenance(r *run) {
 	r.note("%d of %d targets met. Each library holds %d locks with TTLs of %v and %v, and attempts to acquire a new "+
 		"lock every %v until %v after the event. Lost locks are reported for the worst round. Downtime is the "+
 		"longest interval without an acquisition (median / maximum of %s). A target must be met in every round.",
-		met, len(events), heldInMaintenance, heldTTLs[0], heldTTLs[1], attemptInterval, r.aftermath(), many(r.rounds, "rounds"))
+		met, len(events), heldInMaintenance, heldTTLs[0], heldTTLs[1], attemptInterval, r.observationPeriod(), plural(r.rounds, "rounds"))
 }
 
-// setMaintenanceRow fills the row of an event, and reports whether it meets its aim.
+// setMaintenanceRow fills the row of an event, and reports whether this library met the target in every round.
 func (t *table) setMaintenanceRow(event maintenance.Event, s series) bool {
-	for _, l := range []library{ourLibrary, rivalLibrary} {
+	for _, l := range []library{redlockLibrary, redsyncLibrary} {
 		lost, pause := "${lost.0}", "${median.1} / ${longest.1}"
 		if s.max(l.key("refused")) > 0 {
 			lost, pause = "rejected by `Open`", "–"
@@ -89,7 +90,7 @@ func (t *table) setMaintenanceRow(event maintenance.Event, s series) bool {
 		t.set(event.Name, string(l)+": held locks lost", lost, numbers{"lost": s.max(l.key("lost"))})
 		t.set(event.Name, string(l)+": no new lock for, s", pause, pauses)
 	}
-	met := !slices.ContainsFunc(s, func(n numbers) bool { return !ourLibrary.meetsAim(event, n) })
+	met := !slices.ContainsFunc(s, func(n numbers) bool { return !redlockLibrary.meetsTarget(event, n) })
 	verdict := "**no**"
 	if met {
 		verdict = "yes"
@@ -99,8 +100,8 @@ func (t *table) setMaintenanceRow(event maintenance.Event, s series) bool {
 	return met
 }
 
-// liveThrough plays one event on new servers. The errors of a library that misses the aim go to the progress report.
-func (r *run) liveThrough(event maintenance.Event) numbers {
+// measureEvent runs one event on new servers. If a library misses the target, its errors are written to progress.
+func (r *run) measureEvent(event maintenance.Event) numbers {
 	deployment := must(event.Deploy())
 	defer deployment.Close()
 	clients := []*busyClient{redsyncClient(deployment.NewClient())}
@@ -109,39 +110,41 @@ func (r *run) liveThrough(event maintenance.Event) numbers {
 			client.close()
 		}
 	}()
-	n := numbers{ourLibrary.key("refused"): 0, rivalLibrary.key("refused"): 0}
+	n := numbers{redlockLibrary.key("refused"): 0, redsyncLibrary.key("refused"): 0}
 	if locker, err := redlock.Open([]string{deployment.URL}); err != nil {
 		fmt.Fprintf(progress, "%s: %v\n", r.label(event.Name), err)
-		n[ourLibrary.key("refused")] = 1
-		n[ourLibrary.key("lost")] = 0
-		n[ourLibrary.key("pause")] = 0
+		n[redlockLibrary.key("refused")] = 1
+		n[redlockLibrary.key("lost")] = 0
+		n[redlockLibrary.key("pause")] = 0
 	} else {
 		clients = append(clients, redlockClient(locker))
 	}
 
-	began := r.watch(event, deployment, clients)
+	began := r.runEvent(event, deployment, clients)
 	for _, client := range clients {
 		n[client.library.key("lost")] = client.countLost()
 		n[client.library.key("pause")] = client.longestPause().Seconds()
-		if !client.library.meetsAim(event, n) {
-			fmt.Fprintf(progress, "%s, %s (times are relative to the start of the event):\n%s", r.label(event.Name), client.library, client.journal.format(began))
+		if !client.library.meetsTarget(event, n) {
+			fmt.Fprintf(progress, "%s, %s (times are relative to the start of the event):\n%s",
+				r.label(event.Name), client.library, client.journal.format(began))
 		}
 	}
 	return n
 }
 
-// aftermath returns for how long the clients are watched after an event. A holder may learn of a loss only when its
-// lock expires, so a shorter time than the TTL would count a lost lock as held.
-func (r *run) aftermath() time.Duration { return max(r.steady, heldTTLs[0], heldTTLs[1]) }
+// observationPeriod returns how long the clients are observed after an event. A holder may notice a loss only when its
+// lock expires, so a period shorter than the TTL could count a lost lock as held.
+func (r *run) observationPeriod() time.Duration { return max(r.steady, heldTTLs[0], heldTTLs[1]) }
 
-// watch lets the clients take their locks, plays the event, and watches its aftermath. It returns when the event began.
-func (r *run) watch(event maintenance.Event, deployment *maintenance.Deployment, clients []*busyClient) (began time.Time) {
-	// The renewals are spread evenly, and the event begins at a random point of their cycle. Otherwise no renewal might
-	// ever meet a short phase of the event, such as the second in which a replaced master still takes writes.
+// runEvent makes the clients acquire their locks, runs the event, and waits for the observation period. It returns the
+// event's start time.
+func (r *run) runEvent(event maintenance.Event, deployment *maintenance.Deployment, clients []*busyClient) (began time.Time) {
+	// The renewals are spread evenly, and the event begins at a random point in their cycle. Otherwise every renewal
+	// might miss a short phase of the event, such as the second in which a replaced master still accepts writes.
 	renewalCycle := max(heldTTLs[0], heldTTLs[1]) / 3
 	for i := range heldInMaintenance {
 		for _, client := range clients {
-			check(client.hold(heldTTLs[i%len(heldTTLs)]))
+			abortOnError(client.hold(heldTTLs[i%len(heldTTLs)]))
 		}
 		time.Sleep(renewalCycle / heldInMaintenance)
 	}
@@ -151,15 +154,15 @@ func (r *run) watch(event maintenance.Event, deployment *maintenance.Deployment,
 	defer trying.Wait()
 	defer stop()
 	for _, client := range clients {
-		trying.Go(func() { client.tryNewNames(ctx) })
+		trying.Go(func() { client.tryNewLocks(ctx) })
 	}
 
 	began = time.Now()
-	check(event.Play(deployment))
-	time.Sleep(r.aftermath())
-	// A pause that still lasts is measured to its end.
+	abortOnError(event.Play(deployment))
+	time.Sleep(r.observationPeriod())
+	// If a client still cannot acquire locks, measure its downtime to the end.
 	for _, client := range clients {
-		client.awaitGrant()
+		client.waitForGrant()
 	}
 	return began
 }

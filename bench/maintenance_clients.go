@@ -14,12 +14,13 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// busyClient is a program that works on through maintenance, with either library: it holds locks, and asks for new ones.
+// busyClient simulates an application that holds locks and acquires new ones during maintenance, using either library.
 type busyClient struct {
 	subject
 	library library
-	// keep takes a lock and renews it. The context that it returns ends when the lock is lost, with the reason as its cause.
-	keep func(ctx context.Context, name string, ttl time.Duration) (context.Context, error)
+	// lockAndRenew acquires a lock and keeps renewing it. The returned context is cancelled when the lock is lost, with
+	// the reason as its cause.
+	lockAndRenew func(ctx context.Context, name string, ttl time.Duration) (context.Context, error)
 
 	held    []context.Context
 	grants  atomic.Int64
@@ -30,9 +31,9 @@ type busyClient struct {
 // redlockClient uses this library with default options.
 func redlockClient(locker *redlock.Locker) *busyClient {
 	return &busyClient{
-		subject: using(locker),
-		library: ourLibrary,
-		keep: func(ctx context.Context, name string, ttl time.Duration) (context.Context, error) {
+		subject: newRedlockSubject(locker),
+		library: redlockLibrary,
+		lockAndRenew: func(ctx context.Context, name string, ttl time.Duration) (context.Context, error) {
 			lock, err := locker.Lock(ctx, name, redlock.TTL(ttl))
 			if err != nil {
 				return nil, err
@@ -48,14 +49,14 @@ func redlockClient(locker *redlock.Locker) *busyClient {
 func redsyncClient(client redis.UniversalClient) *busyClient {
 	locks := redsync.New(goredis.NewPool(client))
 	lifetime, end := context.WithCancel(context.Background())
-	c := &busyClient{subject: redsyncOn([]redis.UniversalClient{client}), library: rivalLibrary}
+	c := &busyClient{subject: newRedsyncSubject([]redis.UniversalClient{client}), library: redsyncLibrary}
 	closeClient := c.close
 	c.close = func() {
 		end()
 		closeClient()
 	}
-	c.keep = func(ctx context.Context, name string, ttl time.Duration) (context.Context, error) {
-		mutex := locks.NewMutex(name, redsync.WithExpiry(ttl), patient)
+	c.lockAndRenew = func(ctx context.Context, name string, ttl time.Duration) (context.Context, error) {
+		mutex := locks.NewMutex(name, redsync.WithExpiry(ttl), retryForever)
 		if err := mutex.LockContext(ctx); err != nil {
 			return nil, err
 		}
@@ -66,7 +67,7 @@ func redsyncClient(client redis.UniversalClient) *busyClient {
 	return c
 }
 
-// renewUntilLost extends a lock every third of its TTL. After a failure it tries again until the lock's validity is over.
+// renewUntilLost extends a lock every third of its TTL. After a failure, it retries until the lock expires.
 func renewUntilLost(ctx context.Context, mutex *redsync.Mutex, ttl time.Duration) error {
 	const retryDelay = 100 * time.Millisecond
 	delay := ttl / 3
@@ -89,11 +90,11 @@ func renewUntilLost(ctx context.Context, mutex *redsync.Mutex, ttl time.Duration
 	}
 }
 
-// hold takes a new name, and keeps it until the client is closed.
+// hold acquires a new lock and holds it until the client is closed.
 func (c *busyClient) hold(ttl time.Duration) error {
 	ctx, cancel := context.WithTimeout(context.Background(), recoveryTimeout)
 	defer cancel()
-	held, err := c.keep(ctx, freshName(), ttl)
+	held, err := c.lockAndRenew(ctx, uniqueName(), ttl)
 	if err != nil {
 		return err
 	}
@@ -111,15 +112,15 @@ func (c *busyClient) countLost() (lost float64) {
 	return lost
 }
 
-// tryNewNames locks and unlocks a new name at each attemptInterval. An attempt does not wait for the one before, just
-// as the requests to a service do not.
-func (c *busyClient) tryNewNames(ctx context.Context) {
+// tryNewLocks acquires and releases a new lock every attemptInterval. Like the requests to a service, an attempt does
+// not wait for the previous one.
+func (c *busyClient) tryNewLocks(ctx context.Context) {
 	c.gaps.last = time.Now()
 	var attempts sync.WaitGroup
 	defer attempts.Wait()
 	for ; ctx.Err() == nil; time.Sleep(attemptInterval) {
 		attempts.Go(func() {
-			unlock, err := c.try(context.Background(), freshName())
+			unlock, err := c.tryLock(context.Background(), uniqueName())
 			if err != nil {
 				c.journal.addRefusal(err)
 				return
@@ -132,8 +133,8 @@ func (c *busyClient) tryNewNames(ctx context.Context) {
 	}
 }
 
-// awaitGrant waits for the next grant of tryNewNames, but no longer than recoveryTimeout.
-func (c *busyClient) awaitGrant() {
+// waitForGrant waits up to recoveryTimeout for tryNewLocks to acquire another lock.
+func (c *busyClient) waitForGrant() {
 	deadline := time.Now().Add(recoveryTimeout)
 	before := c.grants.Load()
 	for c.grants.Load() == before && time.Now().Before(deadline) {

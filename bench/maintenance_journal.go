@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// journal records what a client has met in maintenance, so that a missed aim can be explained.
+// journal records a client's errors during maintenance, so that a missed target can be explained.
 type journal struct {
 	mu      sync.Mutex
 	entries []journalEntry
@@ -22,10 +22,10 @@ type journalEntry struct {
 	text string
 }
 
-// numerals finds the names, ports and durations in which errors of one kind differ.
+// numerals matches the numbers in lock names, addresses and durations, which vary among errors of the same kind.
 var numerals = regexp.MustCompile(`[\d.]+(ms|µs|s)?`)
 
-// addLoss records the end of a held lock.
+// addLoss records the loss of a held lock.
 func (j *journal) addLoss(ttl time.Duration, reason error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()

@@ -10,8 +10,9 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// The real events take minutes, so these stand in for them: each of the last two must miss the aim in its own way.
-func TestMaintenanceJudgesLossesAndPauses(t *testing.T) {
+// The real events take minutes, so the test substitutes three short ones. The first does nothing and meets its target.
+// The second misses it through downtime, and the third by deleting all 12 locks that each library holds.
+func TestMaintenanceReportsLossesAndDowntime(t *testing.T) {
 	redlocktest.RequireServer(t)
 	realEvents, realTTLs := maintenanceEvents, heldTTLs
 	defer func() { maintenanceEvents, heldTTLs = realEvents, realTTLs }()
@@ -30,13 +31,15 @@ func TestMaintenanceJudgesLossesAndPauses(t *testing.T) {
 			return client.Del(context.Background(), client.Keys(context.Background(), "bench:*").Val()...).Err()
 		}},
 	}
-	r := must(parse(strings.Fields("maintenance --rounds 1 --steady 300ms")))
+	r := must(parseArgs(strings.Fields("maintenance --rounds 1 --steady 300ms")))
 	if err := r.measure(); err != nil {
 		t.Fatal(err)
 	}
 	for i, want := range []struct{ lost, met string }{{"0", "yes"}, {"0", "**no**"}, {"12", "**no**"}} {
 		cells := r.Rows[i].Cells
-		if cells["`redlock`: held locks lost"].Text != want.lost || cells["redsync: held locks lost"].Text != want.lost || cells["met"].Text != want.met {
+		if cells["`redlock`: held locks lost"].Text != want.lost ||
+			cells["redsync: held locks lost"].Text != want.lost ||
+			cells["met"].Text != want.met {
 			t.Errorf("%s: want %s lost by each library, and the verdict %s, in\n%s", r.Rows[i].Name, want.lost, want.met, r.markdown())
 		}
 	}

@@ -18,13 +18,13 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// numbers are those of one measurement: milliseconds, unless the key says otherwise, or counts.
+// numbers holds the results of one measurement. Durations are in milliseconds unless the key names another unit.
 type numbers map[string]float64
 
 // get returns a number, and fails the suite if it was not measured. Indexing the map would turn a misspelt key into 0.
 func (n numbers) get(key string) float64 {
 	if !n.has(key) {
-		check(fmt.Errorf("unknown result key %q: the measurement has %q", key, slices.Sorted(maps.Keys(n))))
+		abortOnError(fmt.Errorf("unknown result key %q: the measurement has %q", key, slices.Sorted(maps.Keys(n))))
 	}
 	return n[key]
 }
@@ -37,14 +37,14 @@ func (n numbers) has(key string) bool {
 // add changes a number that has already been set.
 func (n numbers) add(key string, delta float64) { n[key] = n.get(key) + delta }
 
-// format fills in the text of a cell: see table.set.
+// format expands the template of a cell. See table.set for the syntax.
 func (n numbers) format(text string) string {
 	fill := func(text string) string {
 		return os.Expand(text, func(key string) string {
 			if key, decimals, fixed := strings.Cut(key, "."); fixed {
 				return fmt.Sprintf("%."+decimals+"f", n.get(key))
 			}
-			return short(n.get(key))
+			return formatNumber(n.get(key))
 		})
 	}
 	text, failures, _ := strings.Cut(text, "|")
@@ -54,8 +54,8 @@ func (n numbers) format(text string) string {
 	return fill(text) + ", " + failures
 }
 
-// short has two digits or three.
-func short(x float64) string {
+// formatNumber formats x with two decimals below 10, one below 100, and none otherwise.
+func formatNumber(x float64) string {
 	switch {
 	case x < 10:
 		return fmt.Sprintf("%.2f", x)
@@ -67,12 +67,12 @@ func short(x float64) string {
 
 func ms(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
 
-// series is the same measurement in each round.
+// series holds the results of one measurement, with an element per round.
 type series []numbers
 
-// inTurns has n competitors take turns, round after round and each time another first, so that all
-// meet the same machine. A measurement that returns nil was left out.
-func (r *run) inTurns(what string, n int, measure func(i int) numbers) []series {
+// interleave runs n measurements in each round and returns a series for each. The order rotates between rounds, so that
+// changing machine load affects all of them equally. measure returns nil to skip a round.
+func (r *run) interleave(what string, n int, measure func(i int) numbers) []series {
 	all := make([]series, n)
 	for round := range r.rounds {
 		fmt.Fprintf(progress, "%s, round %d of %d\n", r.label(what), round+1, r.rounds)
@@ -117,7 +117,7 @@ func (s series) medians(keys ...string) numbers {
 	return n
 }
 
-// ratio is the median of how many times that of base a number was in the same round.
+// ratio divides each round's value by the value of base in the same round, and returns the median.
 func (s series) ratio(key string, base series) float64 {
 	var ratios series
 	for round, n := range s {
@@ -126,86 +126,92 @@ func (s series) ratio(key string, base series) float64 {
 	return ratios.median(key)
 }
 
-// times are the quantiles of a sample.
-func times(s load.Sample) numbers {
+// quantiles returns the p50, p99 and maximum of a sample.
+func quantiles(s load.Sample) numbers {
 	slices.Sort(s.Took)
 	return numbers{"p50": ms(s.Quantile(0.5)), "p99": ms(s.Quantile(0.99)), "max": ms(s.Quantile(1))}
 }
 
-// names are never used twice, so that leftovers of one attempt do not hit another.
-var names atomic.Int64
+// nameCounter makes lock names unique, so that keys left by one attempt cannot affect another.
+var nameCounter atomic.Int64
 
-func freshName() string { return fmt.Sprintf("bench:%d", names.Add(1)) }
+func uniqueName() string { return fmt.Sprintf("bench:%d", nameCounter.Add(1)) }
 
-// pair locks and unlocks a new name.
-func (s subject) pair(ctx context.Context) error {
+// lockAndUnlock runs one lock/unlock cycle on a unique name.
+func (s subject) lockAndUnlock(ctx context.Context) error {
 	if s.cycle != nil {
-		return s.cycle(ctx, freshName())
+		return s.cycle(ctx, uniqueName())
 	}
-	unlock, err := s.try(ctx, freshName())
+	unlock, err := s.tryLock(ctx, uniqueName())
 	if err != nil {
 		return err
 	}
 	return unlock(context.Background())
 }
 
-// pairs has workers lock and unlock as fast as they can, for a time and at least once. CPU time and
-// memory are those of this process for one pair.
-func (s subject) pairs(workers int, d time.Duration) numbers {
+// measureCycles runs lock/unlock cycles on each worker as fast as possible, for the duration d and at least once. The
+// result "pairs" is the number of cycles. CPU time and allocations are per cycle and cover this whole process.
+func (s subject) measureCycles(workers int, d time.Duration) numbers {
 	var failed atomic.Int64
-	before, cpu := memory(), cpuTime()
+	before := readMemStats()
+	cpu := cpuTime()
 	took, _ := load.Run(workers, d, func(int) (time.Duration, error) {
 		began := time.Now()
-		if s.pair(context.Background()) != nil {
-			failed.Add(1) // and goes on
+		if s.lockAndUnlock(context.Background()) != nil {
+			failed.Add(1) // Returning the error would stop the measurement.
 		}
 		return time.Since(began), nil
 	})
 	cpu = cpuTime() - cpu
-	after := memory()
-	n := times(took)
+	after := readMemStats()
+	n := quantiles(took)
 	count := float64(took.Runs())
 	n["pairs"] = count
 	n["failed"] = float64(failed.Load())
 	n["rate"] = took.PerSecond()
 	n["cpu_us"] = float64(cpu.Microseconds()) / count
-	n["allocs"], n["bytes"] = float64(after.Mallocs-before.Mallocs)/count, float64(after.TotalAlloc-before.TotalAlloc)/count
+	n["allocs"] = float64(after.Mallocs-before.Mallocs) / count
+	n["bytes"] = float64(after.TotalAlloc-before.TotalAlloc) / count
 	return n
 }
 
-// effort is pairs, with what one took of all nodes, and of each in scripts.
-func (s subject) effort(workers int, d time.Duration) numbers {
-	since := served(s.fleet)
-	n := s.pairs(workers, d)
-	used := since()
-	n["servers_us"], n["server_us"] = 1e6*used.get("cpu_s")*float64(s.fleet.Len())/n.get("pairs"), used.get("scripts_us")/n.get("pairs")
+// measureWithServerCost is like measureCycles, and adds two costs per cycle: "servers_us" is the CPU time of all nodes,
+// and "server_us" is the time that one node spends in scripts.
+func (s subject) measureWithServerCost(workers int, d time.Duration) numbers {
+	serverUsage := trackServerUsage(s.fleet)
+	n := s.measureCycles(workers, d)
+	used := serverUsage()
+	n["servers_us"] = 1e6 * used.get("cpu_s") * float64(s.fleet.Len()) / n.get("pairs")
+	n["server_us"] = used.get("scripts_us") / n.get("pairs")
 	return n
 }
 
-func memory() (m runtime.MemStats) {
+func readMemStats() (m runtime.MemStats) {
 	runtime.ReadMemStats(&m)
 	return m
 }
 
-// counters find in INFO what a node has done. Only clients send scripts, and what these call counts among the commands.
-var counters = map[string]*regexp.Regexp{
+// infoCounters extract a node's usage from INFO. "commands" includes the commands that scripts call, whereas "scripts"
+// counts only requests from clients.
+var infoCounters = map[string]*regexp.Regexp{
 	"cpu_s":      regexp.MustCompile(`used_cpu_(?:sys|user):([\d.]+)`),
 	"commands":   regexp.MustCompile(`cmdstat_.*:calls=(\d+)`),
 	"scripts":    regexp.MustCompile(`cmdstat_eval.*:calls=(\d+)`),
 	"scripts_us": regexp.MustCompile(`cmdstat_eval.*,usec=(\d+)`),
 }
 
-// served begins to count what the nodes do. since returns their mean.
-func served(fleet *redlocktest.Fleet) (since func() numbers) {
+// trackServerUsage records the nodes' infoCounters. The returned function reports their mean increase per node, and may
+// be called only once.
+func trackServerUsage(fleet *redlocktest.Fleet) (serverUsage func() numbers) {
 	total := numbers{}
-	for key := range counters {
+	for key := range infoCounters {
 		total[key] = 0 // INFO omits commands that have never run.
 	}
 	total.add("commands", -float64(fleet.Len())) // The INFO calls themselves do not count.
 	add := func(sign float64) {
 		for _, n := range fleet.Nodes() {
 			info := must(n.Client().Info(context.Background(), "all").Result())
-			for key, counter := range counters {
+			for key, counter := range infoCounters {
 				for _, m := range counter.FindAllStringSubmatch(info, -1) {
 					total.add(key, sign*must(strconv.ParseFloat(m[1], 64)))
 				}
@@ -222,9 +228,9 @@ func served(fleet *redlocktest.Fleet) (since func() numbers) {
 	}
 }
 
-// atOnce makes n calls at once, and returns how many have failed.
-func atOnce(n int, wait time.Duration, call func(ctx context.Context, i int) error) float64 {
-	ctx, cancel := context.WithTimeout(context.Background(), wait)
+// runConcurrently makes n concurrent calls with a shared timeout, and returns how many failed.
+func runConcurrently(n int, timeout time.Duration, call func(ctx context.Context, i int) error) float64 {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	var failed atomic.Int64
 	var all sync.WaitGroup
@@ -239,15 +245,15 @@ func atOnce(n int, wait time.Duration, call func(ctx context.Context, i int) err
 	return float64(failed.Load())
 }
 
-// during calls look every so often, until f has returned.
-func during(every time.Duration, look, f func()) {
+// sampleDuring calls sample at the given interval while f runs.
+func sampleDuring(interval time.Duration, sample, f func()) {
 	ctx, stop := context.WithCancel(context.Background())
-	var looker sync.WaitGroup
-	defer looker.Wait()
+	var sampler sync.WaitGroup
+	defer sampler.Wait()
 	defer stop()
-	looker.Go(func() {
-		for ; ctx.Err() == nil; time.Sleep(every) {
-			look()
+	sampler.Go(func() {
+		for ; ctx.Err() == nil; time.Sleep(interval) {
+			sample()
 		}
 	})
 	f()

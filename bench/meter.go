@@ -7,21 +7,21 @@ import (
 	"time"
 )
 
-// meter watches the holders of a name that has room for so many. Grants and time
-// count only within a window, which begins when the load is steady.
+// meter tracks the holders of a lock or semaphore that allows up to capacity holders. Grants and hold time count only
+// within a measurement window, which begins after a warmup.
 type meter struct {
-	room     int
+	capacity int
 	from, to time.Time
 
-	inside, surplus, failed atomic.Int64
-	grants, heldNanos       atomic.Int64
+	holders, violations, failed atomic.Int64
+	grants, heldNanos           atomic.Int64
 }
 
-// newMeter also returns a context that ends with the window. It has no deadline, by
-// which a library could tell that the last calls are not worth serving.
-func newMeter(room int, warmup, window time.Duration) (*meter, context.Context) {
+// newMeter returns a meter and a context that is cancelled at the end of the window. The context has no deadline,
+// because a library could infer from a deadline that the last calls are not worth serving.
+func newMeter(capacity int, warmup, window time.Duration) (*meter, context.Context) {
 	from := time.Now().Add(warmup)
-	return &meter{room: room, from: from, to: from.Add(window)}, cancelledAfter(warmup + window)
+	return &meter{capacity: capacity, from: from, to: from.Add(window)}, cancelledAfter(warmup + window)
 }
 
 func cancelledAfter(d time.Duration) context.Context {
@@ -30,14 +30,14 @@ func cancelledAfter(d time.Duration) context.Context {
 	return ctx
 }
 
-// hold is one turn, from the return of the call that took the name to the call of unlock.
+// hold runs work under a lock that was just acquired, records the hold, and releases the lock.
 func (m *meter) hold(work func(), unlock unlocker) {
 	began := time.Now()
-	if m.inside.Add(1) > int64(m.room) {
-		m.surplus.Add(1)
+	if m.holders.Add(1) > int64(m.capacity) {
+		m.violations.Add(1)
 	}
 	work()
-	m.inside.Add(-1)
+	m.holders.Add(-1)
 	window := m.to.Sub(m.from)
 	first := began.Sub(m.from)
 	last := time.Since(m.from)
@@ -50,7 +50,7 @@ func (m *meter) hold(work func(), unlock unlocker) {
 	}
 }
 
-// loop takes turns until ctx ends, or a call fails.
+// loop repeatedly acquires the lock and runs work, until ctx is cancelled or lock fails.
 func (m *meter) loop(ctx context.Context, lock func(context.Context) (unlocker, error), work func()) {
 	for ctx.Err() == nil {
 		unlock, err := lock(ctx)
@@ -64,34 +64,35 @@ func (m *meter) loop(ctx context.Context, lock func(context.Context) (unlocker, 
 	}
 }
 
+// numbers returns the utilization in percent, the grants per second, and the counts of violations and failed calls.
 func (m *meter) numbers() numbers {
 	window := m.to.Sub(m.from)
 	return numbers{
-		"percent":  100 * float64(m.heldNanos.Load()) / float64(window) / float64(m.room),
-		"rate":     float64(m.grants.Load()) / window.Seconds(),
-		surplusKey: float64(m.surplus.Load()),
-		"failed":   float64(m.failed.Load()),
+		"percent":     100 * float64(m.heldNanos.Load()) / float64(window) / float64(m.capacity),
+		"rate":        float64(m.grants.Load()) / window.Seconds(),
+		violationsKey: float64(m.violations.Load()),
+		"failed":      float64(m.failed.Load()),
 	}
 }
 
-// briefTurns has clients loop at a name that has room for so many, and hold it for a moment each time.
-func briefTurns(clients, room int, window time.Duration, lock func(ctx context.Context, client int) (unlocker, error)) numbers {
-	m, ctx := newMeter(room, window/4, window)
+// measureShortHolds makes each client repeatedly acquire a lock with the given capacity and hold it for holdTime.
+func measureShortHolds(clients, capacity int, window time.Duration, lock func(ctx context.Context, client int) (unlocker, error)) numbers {
+	m, ctx := newMeter(capacity, window/4, window)
 	var all sync.WaitGroup
 	for i := range clients {
 		own := func(ctx context.Context) (unlocker, error) { return lock(ctx, i) }
-		all.Go(func() { m.loop(ctx, own, func() { use(holdTime) }) })
+		all.Go(func() { m.loop(ctx, own, func() { simulateWork(holdTime) }) })
 	}
 	all.Wait()
 	return m.numbers()
 }
 
-// against compares the rate of one meter with the best of others.
-func against(got numbers, others ...numbers) numbers {
+// compareRates compares the rate in got with the highest rate in others, and sums the failures and violations of all.
+func compareRates(got numbers, others ...numbers) numbers {
 	all := append(series{got}, others...)
 	base := series(others).max("rate")
 	return numbers{
 		"rate": got.get("rate"), "base": base, "ratio": got.get("rate") / max(1, base),
-		"failed": all.sum("failed"), surplusKey: all.sum(surplusKey),
+		"failed": all.sum("failed"), violationsKey: all.sum(violationsKey),
 	}
 }

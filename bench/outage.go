@@ -14,12 +14,14 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// outage measures how soon a waiting call has its lock after all nodes have come back with their data.
-func outage(r *run) {
-	columns := []string{"`redlock`", reference + ", brisk retries"}
+// outageSuite measures how soon a waiting call acquires its lock after all nodes come back with their data.
+func outageSuite(r *run) {
+	columns := []string{"`redlock`", baselineName + ", brisk retries"}
 	openers := []func([]redis.UniversalClient) subject{
-		func(clients []redis.UniversalClient) subject { return using(must(redlock.New(clients))) },
-		func(clients []redis.UniversalClient) subject { return redsyncOn(clients, failFast, patient, brisk) },
+		func(clients []redis.UniversalClient) subject { return newRedlockSubject(must(redlock.New(clients))) },
+		func(clients []redis.UniversalClient) subject {
+			return newRedsyncSubject(clients, failFast, retryForever, fastRetries)
+		},
 	}
 	for _, kind := range []struct {
 		row        string
@@ -28,30 +30,31 @@ func outage(r *run) {
 		{"servers stopped (SIGSTOP)", (*switchedFleet).pause, (*switchedFleet).resume},
 		{"connections refused", (*switchedFleet).refuse, (*switchedFleet).accept},
 	} {
-		all := r.inTurns(kind.row, len(columns), func(i int) numbers {
-			fleet := &switchedFleet{Fleet: start(5)}
+		all := r.interleave(kind.row, len(columns), func(i int) numbers {
+			fleet := &switchedFleet{Fleet: startFleet(5)}
 			defer fleet.Close()
 			s := openers[i](fleet.connect())
 			defer s.close()
-			ctx, cancel := context.WithTimeout(context.Background(), 2*r.each+patience)
+			ctx, cancel := context.WithTimeout(context.Background(), 2*r.duration+drainTimeout)
 			defer cancel()
-			check(s.pair(ctx))
+			abortOnError(s.lockAndUnlock(ctx))
 
 			kind.begin(fleet)
-			// The length is random, so that the outage does not end at the same point of a back-off each time.
-			end := time.Now().Add(r.each + rand.N(r.each/2))
+			// The duration is random, so that the outage does not always end at the same point in a backoff.
+			end := time.Now().Add(r.duration + rand.N(r.duration/2))
 			time.AfterFunc(time.Until(end), func() { kind.end(fleet) })
-			must(s.lock(ctx, freshName()))
+			must(s.lock(ctx, uniqueName()))
 			return numbers{"ms": ms(time.Since(end))}
 		})
 		for i, s := range all {
 			r.set(kind.row, columns[i], "$median / $longest", numbers{"median": s.median("ms"), "longest": s.max("ms")})
 		}
 	}
-	r.note("Time for Lock to return after an outage lasting %v to %v, in ms (median / maximum of %d rounds).", r.each, r.each*3/2, r.rounds)
+	r.note("Time for Lock to return after an outage lasting %v to %v, in ms (median / maximum of %d rounds).",
+		r.duration, r.duration*3/2, r.rounds)
 }
 
-// switchedFleet is a fleet whose connections can be refused while its servers run on. A restart would add a quarantine.
+// switchedFleet can refuse connections while its servers keep running. A restart would add a quarantine.
 type switchedFleet struct {
 	*redlocktest.Fleet
 	refusing atomic.Bool
@@ -77,7 +80,7 @@ func (f *switchedFleet) dial(ctx context.Context, network, addr string) (net.Con
 func (f *switchedFleet) refuse() {
 	f.refusing.Store(true)
 	for _, n := range f.Nodes() {
-		check(n.Client().ClientKillByFilter(context.Background(), "TYPE", "normal").Err())
+		abortOnError(n.Client().ClientKillByFilter(context.Background(), "TYPE", "normal").Err())
 	}
 }
 

@@ -17,19 +17,19 @@ import (
 func BenchmarkPairs(b *testing.B) {
 	redlocktest.RequireServer(b)
 	for _, group := range throughputGroups {
-		for _, e := range group.entrants {
-			benchmarkEntrant(b, e, group.serverOptions...)
+		for _, c := range group.candidates {
+			benchmarkCandidate(b, c, group.serverOptions...)
 		}
 	}
-	benchmarkEntrant(b, entrant{"`redlock`, three nodes", 3, ours()})
-	benchmarkEntrant(b, entrant{"redsync, three nodes", 3, rival(tuned)})
-	benchmarkEntrant(b, entrant{"redsync, fail-fast, three nodes", 3, rival(tuned, failFast)})
+	benchmarkCandidate(b, candidate{"`redlock`, three nodes", 3, redlockOpener()})
+	benchmarkCandidate(b, candidate{"redsync, three nodes", 3, redsyncOpener(tunedClients)})
+	benchmarkCandidate(b, candidate{"redsync, fail-fast, three nodes", 3, redsyncOpener(tunedClients, failFast)})
 }
 
-// benchmarkEntrant starts servers only if -bench selects the entrant, which keeps idle clients out of profiles.
-func benchmarkEntrant(b *testing.B, e entrant, opts ...redlocktest.Option) {
-	b.Run(strings.ReplaceAll(e.name, "`", ""), func(b *testing.B) {
-		enter([]entrant{e}, func(subjects []subject) {
+// benchmarkCandidate starts servers only if -bench selects the candidate, which keeps idle clients out of profiles.
+func benchmarkCandidate(b *testing.B, c candidate, opts ...redlocktest.Option) {
+	b.Run(strings.ReplaceAll(c.name, "`", ""), func(b *testing.B) {
+		withSubjects([]candidate{c}, func(subjects []subject) {
 			for _, workers := range []int{1, 8, 64, 256} {
 				b.Run(fmt.Sprint(workers), func(b *testing.B) { benchmarkCycles(b, subjects[0], workers) })
 			}
@@ -40,9 +40,9 @@ func benchmarkEntrant(b *testing.B, e entrant, opts ...redlocktest.Option) {
 func benchmarkCycles(b *testing.B, s subject, workers int) {
 	b.ReportAllocs()
 	var started, failed atomic.Int64
-	atOnce(workers, time.Hour, func(context.Context, int) error {
+	runConcurrently(workers, time.Hour, func(context.Context, int) error {
 		for started.Add(1) <= int64(b.N) {
-			if s.pair(context.Background()) != nil {
+			if s.lockAndUnlock(context.Background()) != nil {
 				failed.Add(1)
 			}
 		}

@@ -12,10 +12,10 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// quorumEntrants are the rows of the README's comparison. The first is the baseline of the ratios.
-var quorumEntrants = []entrant{
+// quorumCandidates are the rows of the README's comparison. The first is the baseline of the ratios.
+var quorumCandidates = []candidate{
 	{"plain `SET NX`", 1, withCancellableContext(plainLock)},
-	{"redislock", 1, withCancellableContext(defaultRedislock)},
+	{"redislock", 1, withCancellableContext(openDefaultRedislock)},
 	{"redsync", 1, typicalRedsync()},
 	{"`redlock`", 1, typicalRedlock},
 	{"redsync", 3, typicalRedsync()},
@@ -28,19 +28,19 @@ var quorumEntrants = []entrant{
 
 var quorumCallers = []int{1, 8, 64}
 
-// quorumCost compares locks on one, three and five nodes with a plain lock on one node.
-func quorumCost(r *run) {
-	rowName := func(e entrant) string { return many(e.nodes, "nodes") + ": " + e.name }
-	for _, e := range quorumEntrants {
-		minority := (e.nodes - 1) / 2
-		r.set(rowName(e), "node failures tolerated", "${tolerated.0}", numbers{"tolerated": float64(minority)})
+// quorumSuite compares locks on one, three and five nodes with a plain lock on one node.
+func quorumSuite(r *run) {
+	rowName := func(c candidate) string { return plural(c.nodes, "nodes") + ": " + c.name }
+	for _, c := range quorumCandidates {
+		minority := (c.nodes - 1) / 2
+		r.set(rowName(c), "node failures tolerated", "${tolerated.0}", numbers{"tolerated": float64(minority)})
 	}
 	var panels []chartPanel
-	r.race(quorumEntrants, quorumCallers, func(callers int, all []series) {
-		column := many(callers, "callers")
+	r.compare(quorumCandidates, quorumCallers, func(callers int, all []series) {
+		column := plural(callers, "callers")
 		panel := chartPanel{title: column}
 		for i, s := range all {
-			row := rowName(quorumEntrants[i])
+			row := rowName(quorumCandidates[i])
 			n := s.medians("rate", "p50", "p99")
 			n["ratio"] = s.ratio("rate", all[0])
 			n["failed"] = s.sum("failed")
@@ -51,9 +51,9 @@ func quorumCost(r *run) {
 	})
 	r.note("Each cell shows uncontended lock/unlock cycles per second, the ratio to the plain lock in the same round "+
 		"in parentheses, and p50 / p99 cycle latency. All rows use default go-redis clients and a cancellable "+
-		"context. %s", r.where())
+		"context. %s", r.setupNote())
 	if r.chartFile != "" {
-		check(os.WriteFile(r.chartFile, []byte(drawChart(quorumEntrants, panels)), 0o644))
+		abortOnError(os.WriteFile(r.chartFile, []byte(drawChart(quorumCandidates, panels)), 0o644))
 	}
 }
 

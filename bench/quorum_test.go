@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -8,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
@@ -27,7 +29,7 @@ func requireChartMatchesTable(t *testing.T, chartFile, grid string) {
 	}
 	inChart := captures(`>(\d+)</text>`, string(must(os.ReadFile(chartFile))))
 	inTable := captures(`\| (\d+) \(`, grid)
-	if len(inTable) != len(quorumEntrants)*len(quorumCallers) || !slices.Equal(inChart, inTable) {
+	if len(inTable) != len(quorumCandidates)*len(quorumCallers) || !slices.Equal(inChart, inTable) {
 		t.Fatalf("the chart has the rates %v, and the table %v", inChart, inTable)
 	}
 }
@@ -38,18 +40,20 @@ func TestREADMEChartAndTableAreFromOneRun(t *testing.T) {
 	requireChartMatchesTable(t, "../docs/quorum.svg", grid)
 }
 
+// The suite writes a chart that matches its table, lists the node failures that each row tolerates, and reports ratios
+// relative to the plain SET NX lock.
 func TestQuorumSuite(t *testing.T) {
 	redlocktest.RequireServer(t)
 	chartFile := filepath.Join(t.TempDir(), "new", "chart.svg")
-	r := must(parse([]string{"quorum", "--rounds=1", "--each=20ms", "--chart", chartFile}))
+	r := must(parseArgs([]string{"quorum", "--rounds=1", "--each=20ms", "--chart", chartFile}))
 	if err := r.measure(); err != nil {
 		t.Fatal(err)
 	}
 	requireChartMatchesTable(t, chartFile, r.grid())
-	want(t, r.grid(), "| 1 node: `redlock` | 0 |")
-	want(t, r.grid(), "| 3 nodes: `redlock` | 1 |")
-	want(t, r.grid(), "| 5 nodes: `redlock` | 2 |")
-	want(t, r.Rows[0].Name, "SET NX")
+	require.Contains(t, r.grid(), "| 1 node: `redlock` | 0 |")
+	require.Contains(t, r.grid(), "| 3 nodes: `redlock` | 1 |")
+	require.Contains(t, r.grid(), "| 5 nodes: `redlock` | 2 |")
+	require.Contains(t, r.Rows[0].Name, "SET NX")
 	plainRate := r.Rows[0].Cells["8 callers"].Numbers.get("rate")
 	for _, row := range r.Rows {
 		n := row.Cells["8 callers"].Numbers
@@ -59,7 +63,9 @@ func TestQuorumSuite(t *testing.T) {
 	}
 }
 
-func TestChartScalesEachPanelToItsFastestEntrant(t *testing.T) {
-	svg := drawChart(quorumEntrants[:2], []chartPanel{{"few", []float64{10, 5}}, {"many", []float64{100, 400}}})
-	want(t, captures(`<rect x=.* width='(\d+)'`, svg), "[140 35 70 140]")
+func TestChartScalesEachPanelToItsFastestCandidate(t *testing.T) {
+	svg := drawChart(quorumCandidates[:2], []chartPanel{{"few", []float64{10, 5}}, {"many", []float64{100, 400}}})
+	// The widths are listed row by row. The longest bar in each panel is 140 pixels wide.
+	barWidths := captures(`<rect x=.* width='(\d+)'`, svg)
+	require.Equal(t, "bar widths", fmt.Sprint(barWidths), "[140 35 70 140]")
 }

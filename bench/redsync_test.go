@@ -16,29 +16,31 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// This library and redsync keep each other out of a name on the same nodes.
-func TestBesideRedsync(t *testing.T) {
-	t.Run("embedded", func(t *testing.T) { besideRedsync(t, redlocktest.New(t, 5)) })
+// This library and redsync exclude each other on the same five nodes: under contention, and with up to two nodes down.
+func TestMutualExclusionWithRedsync(t *testing.T) {
+	t.Run("embedded", func(t *testing.T) { testMutualExclusionWithRedsync(t, redlocktest.New(t, 5)) })
 	t.Run("processes", func(t *testing.T) {
 		redlocktest.RequireServer(t)
-		besideRedsync(t, redlocktest.New(t, 5, redlocktest.Processes()))
+		testMutualExclusionWithRedsync(t, redlocktest.New(t, 5, redlocktest.Processes()))
 	})
 }
 
-func besideRedsync(t *testing.T, fleet *redlocktest.Fleet) {
-	own := using(must(redlock.New(fleet.Clients(), redlock.WithTTL(time.Minute), redlock.WithoutRestartGuard(),
-		redlock.WithNodeTimeout(10*time.Second)))) // the race detector slows embedded nodes down
+func testMutualExclusionWithRedsync(t *testing.T, fleet *redlocktest.Fleet) {
+	own := newRedlockSubject(must(redlock.New(fleet.Clients(), redlock.WithTTL(time.Minute), redlock.WithoutRestartGuard(),
+		redlock.WithNodeTimeout(10*time.Second)))) // The race detector slows embedded nodes down.
 	defer own.close()
 	var clients []redis.UniversalClient
 	var pools []redsyncredis.Pool
-	for i, n := range fleet.Nodes() { // its calls to a dead node would take a second with the defaults
+	for i, n := range fleet.Nodes() { // With default retries, each redsync call to a dead node would take a second.
 		clients = append(clients, redis.NewClient(&redis.Options{Addr: n.Addr(), MaxRetries: -1, DialerRetries: 1}))
 		pools = append(pools, goredis.NewPool(clients[i]))
 	}
-	other := redsyncOn(clients, redsync.WithExpiry(time.Minute), patient, redsync.WithRetryDelay(5*time.Millisecond))
+	other := newRedsyncSubject(clients, redsync.WithExpiry(time.Minute), retryForever, redsync.WithRetryDelay(5*time.Millisecond))
 	defer other.close()
-	if n := queue([]subject{own, other}, 4, 1, 100*time.Millisecond); n.get("acquired") < 4 || n.get("twice")+n.get("failed") > 0 {
-		t.Errorf("under contention: %v", n)
+	const waiterCount, capacity = 4, 1
+	n := runWaiters([]subject{own, other}, waiterCount, capacity, 100*time.Millisecond)
+	if n.get("acquired") < waiterCount || n.get("twice")+n.get("failed") > 0 {
+		t.Errorf("got %v, want every waiter to acquire the lock without violations or failures", n)
 	}
 	for _, dead := range [][]int{nil, {1}, {3}} {
 		for _, i := range dead {
@@ -46,29 +48,31 @@ func besideRedsync(t *testing.T, fleet *redlocktest.Fleet) {
 		}
 		for _, fast := range []bool{false, true} {
 			name := fmt.Sprint("lock:", dead, fast)
-			bothWays(t, own.locker, redsync.New(pools...).NewMutex(name, redsync.WithExpiry(time.Minute), redsync.WithFailFast(fast)))
+			mutex := redsync.New(pools...).NewMutex(name, redsync.WithExpiry(time.Minute), redsync.WithFailFast(fast))
+			requireMutualExclusion(t, own.locker, mutex)
 		}
 	}
 }
 
-// bothWays: whoever holds a name, the other does not get it, does not hurt it, and gets it after.
-func bothWays(t *testing.T, l *redlock.Locker, m *redsync.Mutex) {
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second) // for hangs
+// requireMutualExclusion lets each library hold the lock in turn. The other library must fail to acquire it, leave it
+// intact, and succeed after the release.
+func requireMutualExclusion(t *testing.T, l *redlock.Locker, m *redsync.Mutex) {
+	ctx, cancel := context.WithTimeout(t.Context(), hangTimeout)
 	defer cancel()
-	expect := func(what string, ok bool) {
+	requireThat := func(what string, ok bool) {
 		if !ok {
-			t.Fatalf("%s: not true that %s", m.Name(), what)
+			t.Fatalf("%s: expected that %s", m.Name(), what)
 		}
 	}
-	k := must(l.TryLock(ctx, m.Name()))
-	expect("redsync is kept out", m.TryLock() != nil)
-	expect("our lock is unhurt", k.Err() == nil && k.Extend(ctx) == nil && k.Unlock(ctx) == nil)
-	expect("redsync gets it then", m.LockContext(ctx) == nil)
+	lock := must(l.TryLock(ctx, m.Name()))
+	requireThat("redsync is excluded", m.TryLock() != nil)
+	requireThat("redlock's lock is intact", lock.Err() == nil && lock.Extend(ctx) == nil && lock.Unlock(ctx) == nil)
+	requireThat("redsync acquires the released lock", m.LockContext(ctx) == nil)
 	_, err := l.TryLock(ctx, m.Name())
-	expect("we are kept out", errors.Is(err, redlock.ErrHeld))
+	requireThat("redlock is excluded", errors.Is(err, redlock.ErrHeld))
 	extended, _ := m.Extend()
 	unlocked, _ := m.Unlock()
-	expect("its lock is unhurt", extended && unlocked)
-	k, err = l.Lock(ctx, m.Name())
-	expect("we get it then", err == nil && k.Unlock(ctx) == nil)
+	requireThat("redsync's lock is intact", extended && unlocked)
+	lock, err = l.Lock(ctx, m.Name())
+	requireThat("redlock acquires the released lock", err == nil && lock.Unlock(ctx) == nil)
 }

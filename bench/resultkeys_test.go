@@ -7,6 +7,8 @@ import (
 	"go/types"
 	"path/filepath"
 	"testing"
+
+	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 func TestMisspeltResultKeyIsAnError(t *testing.T) {
@@ -26,7 +28,7 @@ func TestMisspeltResultKeyIsAnError(t *testing.T) {
 		"ratio's base":   func() { series{{"rtae": 1}}.ratio("rtae", rounds) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			want(t, attempt(read), `unknown result key "rtae": the measurement has ["rate"]`)
+			require.ErrorContains(t, catchAbort(read), `unknown result key "rtae": the measurement has ["rate"]`)
 		})
 	}
 }

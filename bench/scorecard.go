@@ -16,28 +16,29 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// judgedTTL is short, so that a plan has many lives of a lock.
-const judgedTTL = time.Second
+// scorecardTTL is short, so that a fault plan spans many lock lifetimes.
+const scorecardTTL = time.Second
 
-// judged are the locks, used as their own documentation says, with the chaos suite for a
-// user. Those for one server use the first of the five.
-var judged = []entrant{
-	{"`redlock`", 5, ours(redlock.WithTTL(judgedTTL), redlock.WithMinQuarantine(judgedTTL), redlock.WithNodeTimeout(judgedTTL/8))},
-	{"redsync", 5, rival(tuned)},
-	{"redsync, `WithFailFast`", 5, rival(tuned, failFast)},
-	{"redsync, `WithSetNXOnExtend`", 5, rival(tuned, failFast, redsync.WithSetNXOnExtend())},
-	{"redislock, one node", 5, bsm},
-	{"rueidislock, one node", 5, rueidisFor(judgedTTL)},
+// scorecardCandidates are the locks that the chaos suite checks, each used as its documentation recommends. Single-node
+// locks use the first of the five nodes.
+var scorecardCandidates = []candidate{
+	{"`redlock`", 5, redlockOpener(
+		redlock.WithTTL(scorecardTTL), redlock.WithMinQuarantine(scorecardTTL), redlock.WithNodeTimeout(scorecardTTL/8))},
+	{"redsync", 5, redsyncOpener(tunedClients)},
+	{"redsync, `WithFailFast`", 5, redsyncOpener(tunedClients, failFast)},
+	{"redsync, `WithSetNXOnExtend`", 5, redsyncOpener(tunedClients, failFast, redsync.WithSetNXOnExtend())},
+	{"redislock, one node", 5, openRedislock},
+	{"rueidislock, one node", 5, rueidisOpener(scorecardTTL)},
 }
 
-// extended keeps a lock by asking for more time every third of its TTL, as the others leave it to
-// their users. extend is told until when the lock may be believed in, and says so anew.
-func extended(until time.Time, ttl time.Duration, unlock unlocker, extend func(context.Context, time.Time) time.Time) *chaos.Taken {
+// keepExtending extends a lock every third of its TTL, for libraries that leave renewal to the application. extend
+// receives the lock's current expiry time and returns the new one.
+func keepExtending(until time.Time, ttl time.Duration, unlock unlocker, extend func(context.Context, time.Time) time.Time) *chaos.Taken {
 	ctx, stop := context.WithCancel(context.Background())
 	var valid atomic.Pointer[time.Time]
 	valid.Store(&until)
-	var over sync.WaitGroup
-	over.Go(func() {
+	var renewer sync.WaitGroup
+	renewer.Go(func() {
 		for {
 			select {
 			case <-time.After(ttl / 3):
@@ -49,26 +50,26 @@ func extended(until time.Time, ttl time.Duration, unlock unlocker, extend func(c
 	})
 	return &chaos.Taken{Until: func() time.Time { return *valid.Load() }, Unlock: func(ctx context.Context) error {
 		stop()
-		over.Wait()
+		renewer.Wait()
 		return unlock(ctx)
 	}}
 }
 
-// trial is what befalls the nodes: a plan, or random faults of one kind.
+// trial is a row of the scorecard: either a fixed fault plan or random faults of one kind.
 type trial struct {
 	name string
-	// persistence is that of the nodes. chaos.Judge takes a fleet as it is, whatever a plan says about persistence.
+	// persistence configures the nodes. chaos.Judge uses a fleet as it is and ignores the plan's persistence setting.
 	persistence redlocktest.Persistence
 	chaos.Config
 }
 
-// on opens a lock on a new fleet that suits the trial, calls f, and ends both.
-func (t trial) on(open opener, f func(subject)) {
-	alone(open, f, redlocktest.Proxied(), redlocktest.Persist(t.persistence))
+// withSubject opens a library on a new fleet configured for the trial, calls f, and closes both.
+func (t trial) withSubject(open opener, f func(subject)) {
+	withSubject(open, f, redlocktest.Proxied(), redlocktest.Persist(t.persistence))
 }
 
 var trials = []trial{
-	{"a voter restarts empty", redlocktest.None, chaos.Config{Plan: forgetful().String()}},
+	{"a voter restarts empty", redlocktest.None, chaos.Config{Plan: dataLossPlan().String()}},
 	{"nodes restart empty", redlocktest.None, chaos.Config{Faults: []fault.Kind{fault.KillEmpty}}},
 	{"nodes restart with what is on disk", redlocktest.Always, chaos.Config{Faults: []fault.Kind{fault.KillKeep}}},
 	{"nodes hang", redlocktest.None, chaos.Config{Faults: []fault.Kind{fault.Pause}}},
@@ -76,43 +77,50 @@ var trials = []trial{
 	{"connections break", redlocktest.None, chaos.Config{Faults: []fault.Kind{fault.Reset}}},
 }
 
-// forgetful has a lock taken on three nodes while two are out of reach. One of the three
-// restarts empty, and the two are back: they are a majority that knows of no lock. The first
-// node is well, so that locks on one node have nothing to fear.
-func forgetful() fault.Plan {
-	p := fault.Plan{Tier: string(chaos.Nodes), Seed: 1, Nodes: 5, Clients: 6, Names: 2, TTL: judgedTTL, MaxTTL: judgedTTL, Drift: 0.01,
-		Duration: 20 * judgedTTL, Persist: "none", Guard: true}
-	turns := []struct{ away, forgets []int }{{[]int{4, 5}, []int{3}}, {[]int{2, 3}, []int{4}}, {[]int{3, 4}, []int{5}}}
+// dataLossPlan partitions two nodes, so that locks are acquired on the other three. One of the three then restarts
+// without its data. When the partition heals, a majority has no record of those locks. The first node stays healthy, so
+// single-node locks are unaffected.
+func dataLossPlan() fault.Plan {
+	p := fault.Plan{Tier: string(chaos.Nodes), Seed: 1, Nodes: 5, Clients: 6, Names: 2,
+		TTL: scorecardTTL, MaxTTL: scorecardTTL, Drift: 0.01,
+		Duration: 20 * scorecardTTL, Persist: "none", Guard: true}
+	phases := []struct{ partitioned, restarted []int }{
+		{[]int{4, 5}, []int{3}},
+		{[]int{2, 3}, []int{4}},
+		{[]int{3, 4}, []int{5}},
+	}
 	for i := range 6 {
-		at, turn := time.Duration(3*i+1)*judgedTTL, turns[i%len(turns)]
+		at := time.Duration(3*i+1) * scorecardTTL
+		phase := phases[i%len(phases)]
 		p.Faults = append(p.Faults,
-			fault.Fault{At: at, For: judgedTTL * 9 / 10, Kind: fault.Cut, Nodes: turn.away},
-			fault.Fault{At: at + judgedTTL*6/10, For: judgedTTL / 10, Kind: fault.KillEmpty, Nodes: turn.forgets})
+			fault.Fault{At: at, For: scorecardTTL * 9 / 10, Kind: fault.Cut, Nodes: phase.partitioned},
+			fault.Fault{At: at + scorecardTTL*6/10, For: scorecardTTL / 10, Kind: fault.KillEmpty, Nodes: phase.restarted})
 	}
 	return p
 }
 
-// scorecard plays the same plans of the chaos suite on each lock, on a fleet of its own.
-func scorecard(r *run) {
+// scorecardSuite runs the same fault plans against each candidate, on separate fleets.
+func scorecardSuite(r *run) {
 	for _, trial := range trials {
 		fmt.Fprintln(progress, r.label(trial.name))
-		trial.TTL = judgedTTL
+		trial.TTL = scorecardTTL
 		trial.Runs = r.rounds
 		trial.Floors.Holds = 1
-		found, errs := make([]*chaos.Found, len(judged)), make([]error, len(judged))
+		found := make([]*chaos.Found, len(scorecardCandidates))
+		errs := make([]error, len(scorecardCandidates))
 		var all sync.WaitGroup
-		for i, e := range judged { // most of a plan is waiting
-			judge := func(s subject) {
-				found[i] = must(chaos.Judge(context.Background(), s.fleet, trial.Config, chaos.Subject{Name: e.name, Take: s.judge}))
+		for i, c := range scorecardCandidates { // The candidates run concurrently, because a plan mostly waits.
+			runTrial := func(s subject) {
+				found[i] = must(chaos.Judge(context.Background(), s.fleet, trial.Config, chaos.Subject{Name: c.name, Take: s.chaosLock}))
 			}
 			all.Go(func() {
-				if err := attempt(func() { trial.on(e.open, judge) }); err != nil {
-					errs[i] = fmt.Errorf("%s: %w", e.name, err)
+				if err := catchAbort(func() { trial.withSubject(c.open, runTrial) }); err != nil {
+					errs[i] = fmt.Errorf("%s: %w", c.name, err)
 				}
 			})
 		}
 		all.Wait()
-		check(errors.Join(errs...))
+		abortOnError(errors.Join(errs...))
 		for i, f := range found {
 			text := "${had.0} %[ utilization]"
 			if f.Grants > 0 {
@@ -121,7 +129,7 @@ func scorecard(r *run) {
 			if left := f.Checks["leftovers"]; left != nil && left.Found > 0 {
 				text += fmt.Sprintf("; %d keys remaining", left.Found)
 			}
-			r.set(trial.name, judged[i].name, text,
+			r.set(trial.name, scorecardCandidates[i].name, text,
 				numbers{"grants": float64(f.Grants), "had": 100 * f.Stats.Slots.Part(), "holds": float64(f.Stats.Holds)})
 		}
 	}
@@ -129,5 +137,5 @@ func scorecard(r *run) {
 		"same seeds for every library. A majority of the nodes are healthy most of the time. Each lock is used "+
 		"as documented and extended every third of its TTL. \"Two holders\" counts acquisitions made while another "+
 		"client still considered itself the holder. Utilization is the percentage of time that a lock was held "+
-		"while in demand. Single-node locks use the first node.", r.rounds, 20*judgedTTL)
+		"while in demand. Single-node locks use the first node.", r.rounds, 20*scorecardTTL)
 }

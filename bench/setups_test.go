@@ -17,29 +17,30 @@ import (
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/redis/goredis"
 	"github.com/quorumlock/redlock/internal/test/ports"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/internal/test/sentineltest"
 	"github.com/quorumlock/redlock/internal/test/serviceproxy"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// setUp is a deployment on which redsync works.
-type setUp struct {
-	// client is what a program that uses redsync has there.
+// setup is a deployment on which redsync works.
+type setup struct {
+	// client is the client that an application would pass to redsync.
 	client redis.UniversalClient
-	// url is the same for redlock.Open. It is empty if no URL can say that.
+	// url addresses the same deployment for redlock.Open. It is empty if no URL can describe the deployment.
 	url string
-	// placement says which keys are on one server.
+	// placement determines which keys share a server.
 	placement keyspace.Placement
-	// refusal is the remedy that the error of New or Lock must name with default options, or empty if those work.
-	refusal string
-	// deniesLibraryKeys says that the user has no right to the keys that readers and semaphores need.
+	// wantRemedy is text that the error from New or Lock must contain with default options. It is empty if they work.
+	wantRemedy string
+	// deniesLibraryKeys is true if the ACL user cannot access the keys that read locks and semaphores need.
 	deniesLibraryKeys bool
 	// churn, if set, makes the server evict keys.
-	churn func()
+	forceEviction func()
 }
 
-// setUps start each deployment for one test.
-var setUps = map[string]func(*testing.T) setUp{
+// setups maps the name of each deployment to a function that starts it for one test.
+var setups = map[string]func(*testing.T) setup{
 	"allkeys-lru":             evictingCache("allkeys-lru"),
 	"allkeys-random":          evictingCache("allkeys-random"),
 	"volatile-lru":            evictingCache("volatile-lru"),
@@ -47,8 +48,8 @@ var setUps = map[string]func(*testing.T) setUp{
 	"miniredis":               startMiniredis,
 	"Redis 6.0":               oldRedis("6"),
 	"Redis 5":                 oldRedis("5"),
-	"no dangerous commands":   userWithRights("~*", "&*"),
-	"only the names of locks": userWithRights("~"+namePrefix+"*", "resetchannels"),
+	"no dangerous commands":   userWithPermissions("~*", "&*"),
+	"only the names of locks": userWithPermissions("~"+namePrefix+"*", "resetchannels"),
 	"Sentinel":                startSentinelWithoutReplica,
 	"Sentinel with routing":   startSentinelWithRouting,
 	"cluster":                 startCluster,
@@ -57,7 +58,7 @@ var setUps = map[string]func(*testing.T) setUp{
 	"serverless":              startServerless,
 }
 
-// namePrefix begins the name of every lock in these set-ups.
+// namePrefix is the prefix of every lock name in these setups.
 const namePrefix = "app."
 
 func startServers(t *testing.T, count int, args ...string) []*redlocktest.Node {
@@ -65,21 +66,22 @@ func startServers(t *testing.T, count int, args ...string) []*redlocktest.Node {
 	return redlocktest.New(t, count, redlocktest.Processes(), redlocktest.Args(args...)).Nodes()
 }
 
-func plainSetUp(addr string) setUp {
-	return setUp{client: redis.NewClient(&redis.Options{Addr: addr}), url: "redis://" + addr}
+func plainSetup(addr string) setup {
+	return setup{client: redis.NewClient(&redis.Options{Addr: addr}), url: "redis://" + addr}
 }
 
-// evictingCache is full, and evicts keys at each churn. In between it has some room, so that no lock is evicted by chance.
-func evictingCache(policy string) func(*testing.T) setUp {
-	return func(t *testing.T) setUp {
+// evictingCache starts a server with an eviction policy. Its forceEviction fills the server until it evicts keys, and
+// then frees some memory so that no lock is evicted by chance.
+func evictingCache(policy string) func(*testing.T) setup {
+	return func(t *testing.T) setup {
 		server := startServers(t, 1, "--maxmemory", "16mb", "--maxmemory-policy", policy)[0]
-		s := plainSetUp(server.Addr())
-		s.refusal = "noeviction"
+		s := plainSetup(server.Addr())
+		s.wantRemedy = "noeviction"
 		ctx := t.Context()
 		page := strings.Repeat("x", 1<<19)
 		pages := 0
 		evictions := func() string { return s.client.InfoMap(ctx, "stats").Item("Stats", "evicted_keys") }
-		s.churn = func() {
+		s.forceEviction = func() {
 			for before := evictions(); evictions() == before; pages++ {
 				s.client.Set(ctx, "page/"+strconv.Itoa(pages), page, time.Hour)
 			}
@@ -89,15 +91,15 @@ func evictingCache(policy string) func(*testing.T) setUp {
 	}
 }
 
-func startMiniredis(t *testing.T) setUp {
-	return plainSetUp(miniredis.RunT(t).Addr())
+func startMiniredis(t *testing.T) setup {
+	return plainSetup(miniredis.RunT(t).Addr())
 }
 
-// oldRedis runs the program that REDLOCK_TEST_REDIS5 or REDLOCK_TEST_REDIS6 names. Debian has no Redis 5 any more. Without
-// it, Redis 6.0 stands in, without the commands that it has added for logging in.
-func oldRedis(version string) func(*testing.T) setUp {
-	return func(t *testing.T) setUp {
-		addr := reserveAddr(t)
+// oldRedis runs the binary named by REDLOCK_TEST_REDIS5 or REDLOCK_TEST_REDIS6. Debian no longer ships Redis 5, so the
+// fallback for it is Redis 6.0 with HELLO and ACL disabled.
+func oldRedis(version string) func(*testing.T) setup {
+	return func(t *testing.T) setup {
+		addr := mustReserveAddr(t)
 		_, port, _ := net.SplitHostPort(addr)
 		args := []string{"--bind", "127.0.0.1", "--port", port, "--save", "", "--dir", t.TempDir()}
 		program := os.Getenv("REDLOCK_TEST_REDIS" + version)
@@ -110,20 +112,20 @@ func oldRedis(version string) func(*testing.T) setUp {
 			skipUnlessRequired(t, "redis6", "REDLOCK_TEST_REDIS6 does not name a redis-server of version 6.0")
 		}
 		startProgram(t, addr, program, args...)
-		s := plainSetUp(addr)
-		s.refusal = "Redis 7"
+		s := plainSetup(addr)
+		s.wantRemedy = "Redis 7"
 		return s
 	}
 }
 
-func userWithRights(keys, channels string) func(*testing.T) setUp {
-	return func(t *testing.T) setUp {
+func userWithPermissions(keys, channels string) func(*testing.T) setup {
+	return func(t *testing.T) setup {
 		server := startServers(t, 1)[0]
 		must(server.Client().Do(t.Context(), "acl", "setuser", "app", "on", ">secret", keys, channels, "+@all", "-@dangerous").Result())
-		return setUp{
-			client:  redis.NewClient(&redis.Options{Addr: server.Addr(), Username: "app", Password: "secret"}),
-			url:     "redis://app:secret@" + server.Addr(),
-			refusal: "+info",
+		return setup{
+			client:     redis.NewClient(&redis.Options{Addr: server.Addr(), Username: "app", Password: "secret"}),
+			url:        "redis://app:secret@" + server.Addr(),
+			wantRemedy: "+info",
 
 			deniesLibraryKeys: keys != "~*",
 		}
@@ -135,47 +137,47 @@ func startSentinel(t *testing.T) *redis.FailoverOptions {
 	return &redis.FailoverOptions{MasterName: sentineltest.MasterName, SentinelAddrs: []string{sentineltest.Start(t, port)}}
 }
 
-func startSentinelWithoutReplica(t *testing.T) setUp {
+func startSentinelWithoutReplica(t *testing.T) setup {
 	options := startSentinel(t)
-	return setUp{
-		client:  redis.NewFailoverClient(options),
-		url:     "redis+sentinel://" + options.SentinelAddrs[0] + "/" + options.MasterName,
-		refusal: "start a replica",
+	return setup{
+		client:     redis.NewFailoverClient(options),
+		url:        "redis+sentinel://" + options.SentinelAddrs[0] + "/" + options.MasterName,
+		wantRemedy: "start a replica",
 	}
 }
 
-func startSentinelWithRouting(t *testing.T) setUp {
+func startSentinelWithRouting(t *testing.T) setup {
 	options := startSentinel(t)
 	options.RouteRandomly = true
-	return setUp{client: redis.NewFailoverClusterClient(options), placement: keyspace.ByHashTag, refusal: "NewUniversal"}
+	return setup{client: redis.NewFailoverClusterClient(options), placement: keyspace.ByHashTag, wantRemedy: "NewUniversal"}
 }
 
-func startCluster(t *testing.T) setUp {
+func startCluster(t *testing.T) setup {
 	redlocktest.RequireServer(t)
 	cluster := redlocktest.NewCluster(t, 3)
-	return setUp{
-		client:    redis.NewClusterClient(cluster.Options()),
-		url:       "redis+cluster://" + cluster.Servers()[0].Addr(),
-		placement: keyspace.ByHashTag,
-		refusal:   "not mutually exclusive",
+	return setup{
+		client:     redis.NewClusterClient(cluster.Options()),
+		url:        "redis+cluster://" + cluster.Servers()[0].Addr(),
+		placement:  keyspace.ByHashTag,
+		wantRemedy: "not mutually exclusive",
 	}
 }
 
-func startRing(t *testing.T) setUp {
+func startRing(t *testing.T) setup {
 	shards := make(map[string]string)
 	for i, server := range startServers(t, 3) {
 		shards[strconv.Itoa(i)] = server.Addr()
 	}
-	return setUp{client: redis.NewRing(&redis.RingOptions{Addrs: shards}), placement: keyspace.ByHashTag, refusal: "one client per master"}
+	return setup{client: redis.NewRing(&redis.RingOptions{Addrs: shards}), placement: keyspace.ByHashTag, wantRemedy: "one client per master"}
 }
 
 // startTwemproxy spreads keys over three servers, without regard to hash tags.
-func startTwemproxy(t *testing.T) setUp {
+func startTwemproxy(t *testing.T) setup {
 	program, err := exec.LookPath("nutcracker")
 	if err != nil {
 		skipUnlessRequired(t, "twemproxy", "no nutcracker on PATH (install it with: apt install nutcracker)")
 	}
-	addr := reserveAddr(t)
+	addr := mustReserveAddr(t)
 	config := "locks:\n  listen: " + addr + "\n  redis: true\n  redis_auth: secret\n  hash: murmur\n  servers:\n"
 	for i, server := range startServers(t, 3, "--requirepass", "secret") {
 		config += fmt.Sprintf("    - %s:1 shard%d\n", server.Addr(), i)
@@ -184,23 +186,23 @@ func startTwemproxy(t *testing.T) setUp {
 	if err := os.WriteFile(configFile, []byte(config), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	_, statsPort, _ := net.SplitHostPort(reserveAddr(t))
+	_, statsPort, _ := net.SplitHostPort(mustReserveAddr(t))
 	startProgram(t, addr, program, "--conf-file", configFile, "--stats-addr", "127.0.0.1", "--stats-port", statsPort)
 	client := redis.NewClient(&redis.Options{Addr: addr, Password: "secret", Protocol: 2, DisableIdentity: true})
 	goredis.OmitHelloOn(client) // Without such a hook, go-redis cannot use twemproxy at all.
-	return setUp{client: client, url: "redis://:secret@" + addr, placement: keyspace.ByProxy, refusal: "connect directly to the masters behind it"}
+	return setup{client: client, url: "redis://:secret@" + addr, placement: keyspace.ByProxy, wantRemedy: "connect directly to the masters behind it"}
 }
 
-func startServerless(t *testing.T) setUp {
+func startServerless(t *testing.T) setup {
 	redlocktest.RequireServer(t)
 	server := redlocktest.NewCluster(t, 1).Servers()[0]
-	s := plainSetUp(serviceproxy.StartServerless(t, server.Addr()).Addr())
+	s := plainSetup(serviceproxy.StartServerless(t, server.Addr()).Addr())
 	s.placement = keyspace.ByHashTag
-	s.refusal = "not serverless"
+	s.wantRemedy = "not serverless"
 	return s
 }
 
-func reserveAddr(t *testing.T) string {
+func mustReserveAddr(t *testing.T) string {
 	addr, reservation, err := ports.Reserve()
 	if err != nil {
 		t.Fatal(err)
@@ -219,13 +221,13 @@ func startProgram(t *testing.T, addr, program string, args ...string) {
 		_ = server.Process.Kill()
 		_ = server.Wait()
 	})
-	for deadline := time.Now().Add(hangTimeout); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
-		if conn, err := net.Dial("tcp", addr); err == nil {
+	require.Eventually(t, hangTimeout, program+" listens on "+addr, func() bool {
+		conn, err := net.Dial("tcp", addr)
+		if err == nil {
 			_ = conn.Close()
-			return
 		}
-	}
-	t.Fatalf("%s does not listen on %s", program, addr)
+		return err == nil
+	})
 }
 
 func skipUnlessRequired(t *testing.T, dependency, message string) {

@@ -14,51 +14,54 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	if progress = io.Discard; os.Getenv(jobEnv) != "" {
+	progress = io.Discard
+	if os.Getenv(jobEnv) != "" { // The crowd suite runs this binary as its worker process.
 		main()
 		return
 	}
-	variants = variants[1:2] // the rivals are not ours to test
+	faultCandidates = faultCandidates[1:2] // Test only redlock.Open, not the other libraries.
 	// The parallel tests mostly wait. By default they would run one at a time under -race, which leaves one processor.
 	_ = flag.Set("test.parallel", "3")
 	os.Exit(m.Run())
 }
 
-var rivals = regexp.MustCompile(`^(redsync|redislock|rueidislock)`)
+var otherLibraryColumn = regexp.MustCompile(`^(redsync|redislock|rueidislock)`)
 
-// patientSuites wait long for a plan or for other processes, and nothing that their tests check depends on speed.
-var patientSuites = []string{"scorecard", "instructions", "crowd", "footprint"}
+// parallelSuites spend most of their time waiting for a plan or for other processes, and their checks do not depend on
+// speed.
+var parallelSuites = []string{"scorecard", "instructions", "crowd", "footprint"}
 
-// requireValgrind skips a test without valgrind. If REDLOCK_TEST_REQUIRE names it, the test goes on and fails.
+// requireValgrind skips the test if valgrind is missing. If REDLOCK_TEST_REQUIRE lists it, the test continues and
+// fails.
 func requireValgrind(t *testing.T) {
 	if _, err := exec.LookPath("valgrind"); err != nil && !strings.Contains(os.Getenv("REDLOCK_TEST_REQUIRE"), "valgrind") {
 		t.Skip("no valgrind on PATH")
 	}
 }
 
-// shortTrial is the first trial of the scorecard, up to the end of the first quarantine. The whole trial takes 20 s,
-// and the module judge tests empty restarts too.
+// shortTrial returns the scorecard's first trial, truncated after the first quarantine. The whole trial takes 20 s, and
+// the judge module also tests restarts without data.
 func shortTrial() trial {
-	plan := forgetful()
+	plan := dataLossPlan()
 	plan.Faults = plan.Faults[:2]
-	plan.Duration = 3 * judgedTTL
+	plan.Duration = 3 * scorecardTTL
 	short := trials[0]
 	short.Plan = plan.String()
 	return short
 }
 
-// A suite that is cut short still measures all it promises. Its numbers mean nothing, and on a
-// busy machine some calls fail: that is for the table to tell.
+// A very short run of each suite must fill every cell, including all cells that the documentation shows. The values are
+// only checked for plausibility, because they are imprecise and some calls fail on a busy machine.
 func TestSuites(t *testing.T) {
 	redlocktest.RequireServer(t)
-	allJudged, allTrials := judged, trials
-	judged, trials = judged[:1], []trial{shortTrial()}
-	t.Cleanup(func() { judged, trials = allJudged, allTrials })
+	allCandidates, allTrials := scorecardCandidates, trials
+	scorecardCandidates, trials = scorecardCandidates[:1], []trial{shortTrial()}
+	t.Cleanup(func() { scorecardCandidates, trials = allCandidates, allTrials })
 	for _, c := range []struct {
 		args     string
 		cells    int
-		positive string // numbers that are above 0 wherever they stand
-		zero     string // and those that are 0 for this library
+		positive string // result keys that must be positive in every cell that has them
+		zero     string // result keys that must be 0, except in the columns of other libraries
 	}{
 		{"faults --steady 300ms --workers 4", 8, "p50 pairs locks named", "errors keys locked"},
 		{"cost --workers 4", 3*5 + 4, "rate server_us", ""},
@@ -96,21 +99,22 @@ func TestSuites(t *testing.T) {
 			if suite == "instructions" {
 				requireValgrind(t)
 			}
-			if slices.Contains(patientSuites, suite) {
+			if slices.Contains(parallelSuites, suite) {
 				t.Parallel()
 			}
-			r := must(parse(strings.Fields(suite + " --rounds 1 --each 30ms " + flags)))
+			r := must(parseArgs(strings.Fields(suite + " --rounds 1 --each 30ms " + flags)))
 			if err := r.measure(); err != nil {
 				t.Fatal(err)
 			}
 			seen := numbers{}
+			gotCells := 0
 			for _, row := range r.Rows {
 				for column, cell := range row.Cells {
-					c.cells--
+					gotCells++
 					for key, n := range cell.Numbers {
 						seen[key] = n
-						among := func(keys string) bool { return strings.Contains(" "+keys+" ", " "+key+" ") }
-						if among(c.positive) && !(n > 0) || among(c.zero) && n != 0 && !rivals.MatchString(column) {
+						keyIsIn := func(keys string) bool { return strings.Contains(" "+keys+" ", " "+key+" ") }
+						if keyIsIn(c.positive) && !(n > 0) || keyIsIn(c.zero) && n != 0 && !otherLibraryColumn.MatchString(column) {
 							t.Errorf("%s, %s: %s is %v", row.Name, column, key, n)
 						}
 					}
@@ -122,14 +126,15 @@ func TestSuites(t *testing.T) {
 				}
 			}
 			pages := string(must(os.ReadFile("../docs/benchmarks.md"))) + string(must(os.ReadFile("../docs/internals/benchmarks.md")))
-			_, shown, _ := tableAbove(pages, "(`go -C bench run . "+suite+" ")
-			cut := strings.Contains("faults scorecard crowd failover", suite) // these have other rows or columns here
-			cut = cut || strings.Contains(flags, "--rows")
-			if shown != "" && !cut && r.refill(shown) == "" {
-				t.Errorf("the page shows figures that the suite does not have:\n%s", shown)
+			_, documented, _ := tableAbove(pages, "(`go -C bench run . "+suite+" ")
+			// In this test, these suites have different rows or columns than in the documentation.
+			differsFromDocs := strings.Contains("faults scorecard crowd failover", suite)
+			differsFromDocs = differsFromDocs || strings.Contains(flags, "--rows")
+			if documented != "" && !differsFromDocs && r.refill(documented) == "" {
+				t.Errorf("the documentation has cells that the suite did not measure:\n%s", documented)
 			}
-			if c.cells != 0 {
-				t.Errorf("%d cells are missing in\n%s", c.cells, r.markdown())
+			if gotCells != c.cells {
+				t.Errorf("got %d cells, want %d:\n%s", gotCells, c.cells, r.markdown())
 			}
 		})
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// table is the result of a suite: a row for each thing measured, a column for each library.
+// table holds the results of a suite. Its exported fields are the --json output.
 type table struct {
 	Suite, Command, Versions, Date string
 	Cores                          int
@@ -22,7 +22,7 @@ type table struct {
 	Rows                           []row
 	Notes                          []string
 
-	quotes map[[2]string]string // the cells as a page shows them, by row and column
+	pageCells map[[2]string]string // cell texts without their details, by row and column label
 }
 
 type row struct {
@@ -30,7 +30,7 @@ type row struct {
 	Cells map[string]cell // by column
 }
 
-// cell is what the reader sees, and the numbers behind it.
+// cell holds the printed text of a result and the numbers that it is based on.
 type cell struct {
 	Text    string
 	Numbers numbers `json:",omitempty"`
@@ -38,21 +38,25 @@ type cell struct {
 
 var detail = regexp.MustCompile(`\[(.*?)\]`)
 
-// set fills a cell. In its text $key is a number with two digits or three, and ${key.1} one with
-// one decimal. What follows a | begins with a count of failures, and is left out if there are none.
-// A page leaves out what stands in [brackets], also in the name of the row.
+// set fills a cell by expanding the template text with the values in n:
+//
+//   - $key is a value formatted by formatNumber, and ${key.1} is a value with one decimal.
+//   - Text after a | must begin with a failure count, and is omitted if the count is 0.
+//   - Text in [brackets] is a detail that refill omits from documentation pages. Row names can also contain details.
 func (t *table) set(name, column, text string, n numbers) {
-	if t.quotes == nil {
-		t.quotes = map[[2]string]string{}
+	if t.pageCells == nil {
+		t.pageCells = map[[2]string]string{}
 	}
-	t.quotes[[2]string{t.label(detail.ReplaceAllString(name, "")), t.label(column)}] = n.format(detail.ReplaceAllString(text, ""))
-	name, text = detail.ReplaceAllString(name, "$1"), detail.ReplaceAllString(text, "$1")
+	t.pageCells[[2]string{t.label(detail.ReplaceAllString(name, "")), t.label(column)}] = n.format(detail.ReplaceAllString(text, ""))
+	name = detail.ReplaceAllString(name, "$1")
+	text = detail.ReplaceAllString(text, "$1")
 	if !slices.Contains(t.Columns, column) {
 		t.Columns = append(t.Columns, column)
 	}
 	i := slices.IndexFunc(t.Rows, func(r row) bool { return r.Name == name })
 	if i < 0 {
-		i, t.Rows = len(t.Rows), append(t.Rows, row{name, map[string]cell{}})
+		i = len(t.Rows)
+		t.Rows = append(t.Rows, row{name, map[string]cell{}})
 	}
 	t.Rows[i].Cells[column] = cell{n.format(text), n}
 }
@@ -61,7 +65,7 @@ func (t *table) note(format string, args ...any) {
 	t.Notes = append(t.Notes, fmt.Sprintf(format, args...))
 }
 
-// grid is the table itself in Markdown.
+// grid returns the rows and columns as a Markdown table.
 func (t *table) grid() string {
 	var headers []string
 	for _, c := range t.Columns {
@@ -78,13 +82,13 @@ func (t *table) grid() string {
 	return text
 }
 
-// markdown is the table with what belongs to it.
+// markdown returns the grid, followed by the notes and a footer that describes the run.
 func (t *table) markdown() string {
 	foot := fmt.Sprintf("\n`%s`, %s, %d cores, %s\n", t.Command, t.Versions, t.Cores, t.Date)
 	return strings.Join(slices.Concat([]string{t.grid()}, t.Notes, []string{foot}), "\n")
 }
 
-// save writes the table as JSON, if there is a file.
+// save writes the table to file as JSON, unless file is empty.
 func (t *table) save(file string) error {
 	text, err := json.MarshalIndent(t, "", "  ")
 	if err != nil || file == "" {
@@ -93,7 +97,7 @@ func (t *table) save(file string) error {
 	return os.WriteFile(file, append(text, '\n'), 0o644)
 }
 
-// versions tells what was measured.
+// versions lists the versions of Redis, the other libraries and Go.
 func versions() string {
 	text := "redis-server ?"
 	if m := regexp.MustCompile(`v=(\S+)`).FindStringSubmatch(redlocktest.ServerVersion()); m != nil {
@@ -113,10 +117,10 @@ func versions() string {
 	return text + ", " + runtime.Version()
 }
 
-// many is a number of things, of one as well.
-func many(n int, things string) string {
+// plural formats a count with a plural noun, whose final "s" it drops if n is 1.
+func plural(n int, noun string) string {
 	if n == 1 {
-		things = strings.TrimSuffix(things, "s")
+		noun = strings.TrimSuffix(noun, "s")
 	}
-	return fmt.Sprint(n, " ", things)
+	return fmt.Sprint(n, " ", noun)
 }

@@ -16,25 +16,25 @@ import (
 )
 
 const (
-	// roundTrip is what the network of most testbeds adds to each request.
+	// roundTrip is the latency that most layouts add to each request.
 	roundTrip = 6 * time.Millisecond
-	// shortTrip is what it adds for nearLockers.
+	// shortTrip is the latency that nearLockers adds.
 	shortTrip = 2 * time.Millisecond
 )
 
-// layout has the round trip of each Locker. With 0 there is no proxy.
+// layout lists the round-trip time from each Locker to the nodes. A Locker with 0 connects without a proxy.
 type layout []time.Duration
 
 var (
-	loopback   = layout{0, 0, 0, 0}
-	apart      = layout{roundTrip, roundTrip, roundTrip, roundTrip}
-	oneDistant = layout{2 * roundTrip, roundTrip, roundTrip, roundTrip}
+	loopback    = layout{0, 0, 0, 0}
+	equidistant = layout{roundTrip, roundTrip, roundTrip, roundTrip}
+	oneDistant  = layout{2 * roundTrip, roundTrip, roundTrip, roundTrip}
 )
 
 func nearLockers(count int) layout { return slices.Repeat(layout{shortTrip}, count) }
 
-// testbed is three servers and some Lockers. Each measurement has its own, so that it
-// meets no queue and no opinion of a node that an earlier one has left.
+// testbed consists of three servers and several Lockers. Each measurement gets a new testbed, so that it inherits no
+// wait queues or node health state from an earlier one.
 type testbed struct {
 	fleet   *redlocktest.Fleet
 	lockers []*redlock.Locker
@@ -43,23 +43,25 @@ type testbed struct {
 // locker spreads callers over the Lockers.
 func (b testbed) locker(caller int) *redlock.Locker { return b.lockers[caller%len(b.lockers)] }
 
-// queueOnce has each Locker join a queue. A Locker's first wait is out of order, because it subscribes and reads the clocks.
+// queueOnce warms up each Locker by making it join a wait queue. A Locker's first wait can be served out of order,
+// because the Locker must first subscribe and read the nodes' clocks.
 func (b testbed) queueOnce() {
-	failed := atOnce(len(b.lockers), patience, func(ctx context.Context, i int) error {
-		k, err := b.lockers[i].Lock(ctx, freshName(), redlock.Fair())
+	failed := runConcurrently(len(b.lockers), drainTimeout, func(ctx context.Context, i int) error {
+		lock, err := b.lockers[i].Lock(ctx, uniqueName(), redlock.Fair())
 		if err != nil {
 			return err
 		}
-		return k.Unlock(ctx)
+		return lock.Unlock(ctx)
 	})
 	if failed > 0 {
-		check(errors.New("failed to acquire and release a free lock during warmup"))
+		abortOnError(errors.New("failed to acquire and release a free lock during warmup"))
 	}
 }
 
-// run measures on a new testbed. Unless that is on loopback, it adds the round trip that a PING had meanwhile.
+// run calls measure on a new testbed. If the layout adds latency, the result includes the PING latency observed during
+// the measurement.
 func (l layout) run(measure func(testbed) numbers, opts ...redlock.Option) numbers {
-	b := testbed{fleet: start(3), lockers: make([]*redlock.Locker, len(l))}
+	b := testbed{fleet: startFleet(3), lockers: make([]*redlock.Locker, len(l))}
 	defer b.fleet.Close()
 	bootstrapAMinuteAgo(b.fleet, opts)
 	errs := make([]error, len(l))
@@ -68,7 +70,7 @@ func (l layout) run(measure func(testbed) numbers, opts ...redlock.Option) numbe
 		urls := b.fleet.URLs()
 		if trip > 0 {
 			for j, n := range b.fleet.Nodes() {
-				proxy := delayed(n.Addr(), trip)
+				proxy := startDelayProxy(n.Addr(), trip)
 				defer proxy.Close()
 				urls[j] = "redis://" + proxy.Addr().String()
 			}
@@ -81,7 +83,7 @@ func (l layout) run(measure func(testbed) numbers, opts ...redlock.Option) numbe
 			defer locker.Close()
 		}
 	}
-	check(errors.Join(errs...))
+	abortOnError(errors.Join(errs...))
 	shortest := slices.Min(l)
 	if shortest == 0 {
 		return measure(b)
@@ -92,19 +94,19 @@ func (l layout) run(measure func(testbed) numbers, opts ...redlock.Option) numbe
 	return n
 }
 
-// pingDuring returns the times of PINGs through a delay of one round trip, while f runs.
+// pingDuring returns the latency quantiles of PINGs sent through a delay proxy while f runs.
 func pingDuring(addr string, trip time.Duration, f func()) numbers {
-	proxy := delayed(addr, trip)
+	proxy := startDelayProxy(addr, trip)
 	defer proxy.Close()
 	client := redis.NewClient(&redis.Options{Addr: proxy.Addr().String()})
 	defer client.Close()
-	check(client.Ping(context.Background()).Err()) // The first one also connects.
+	abortOnError(client.Ping(context.Background()).Err()) // The first one also connects.
 	var trips load.Sample
-	during(roundTrip, func() {
+	sampleDuring(roundTrip, func() {
 		began := time.Now()
 		if client.Ping(context.Background()).Err() == nil {
 			trips.Took = append(trips.Took, time.Since(began))
 		}
 	}, f)
-	return times(trips)
+	return quantiles(trips)
 }

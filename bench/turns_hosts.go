@@ -12,10 +12,10 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// The measurements of turns that are about many hosts, and about hosts that run redsync.
+// This file contains the turns suite's measurements with many hosts, and with hosts that run redsync.
 
-// These constants describe an overloaded name. Several calls give up in each round trip, and each of manyHosts has only a
-// few of the waiting calls. The long round trip achieves that at a rate that two cores can serve.
+// These constants describe an overloaded lock. Several calls time out in each round trip, and each of manyHosts has
+// only a few of the waiting calls. The long round trip achieves that at a rate that two cores can serve.
 const (
 	fewHosts       = 3
 	manyHosts      = 50
@@ -24,14 +24,18 @@ const (
 	backlogLimit   = time.Second
 )
 
-// redsyncHold is how long a redsync host holds the name for which another host waits.
+// redsyncHold is how long a redsync host holds the lock that another host is waiting for.
 const redsyncHold = 20 * time.Millisecond
 
 // limitedByWait and limitedByDeadline are the two ways in which a caller gives up after backlogLimit.
-func limitedByWait(l *redlock.Locker) take     { return by(l.Lock, redlock.Wait(backlogLimit)) }
-func limitedByDeadline(l *redlock.Locker) take { return withBacklogDeadline(by(l.Lock)) }
+func limitedByWait(l *redlock.Locker) acquireFunc {
+	return acquireWith(l.Lock, redlock.Wait(backlogLimit))
+}
+func limitedByDeadline(l *redlock.Locker) acquireFunc {
+	return withBacklogDeadline(acquireWith(l.Lock))
+}
 
-func withBacklogDeadline(lock take) take {
+func withBacklogDeadline(lock acquireFunc) acquireFunc {
 	return func(ctx context.Context, name string) (unlocker, error) {
 		ctx, cancel := context.WithTimeout(ctx, backlogLimit)
 		defer cancel()
@@ -39,23 +43,23 @@ func withBacklogDeadline(lock take) take {
 	}
 }
 
-// manyHostsAgainstFew compares the rates of an overloaded name when the same load comes from many Lockers and from few.
-// It adds the rate of as many redsync hosts. Those always have deadlines, since redsync has no other time limit.
-func manyHostsAgainstFew(limited func(*redlock.Locker) take) func(time.Duration) numbers {
-	return func(each time.Duration) numbers {
-		window := 5 * each // A grant takes a long round trip, so a shorter window would count too few.
+// manyHostsAgainstFew compares the throughput of an overloaded lock when the same load comes from many Lockers and from
+// few. It also measures manyHosts redsync hosts, which always use deadlines because redsync has no other time limit.
+func manyHostsAgainstFew(limited func(*redlock.Locker) acquireFunc) func(time.Duration) numbers {
+	return func(duration time.Duration) numbers {
+		window := 5 * duration // A grant takes a long round trip, so a shorter window would count too few.
 		serveLockers := func(b testbed) numbers {
-			var hosts []take
+			var hosts []acquireFunc
 			for _, l := range b.lockers[1:] {
 				hosts = append(hosts, limited(l))
 			}
-			return serveRandomBacklog(by(b.lockers[0].Lock), hosts, window)
+			return serveRandomBacklog(acquireWith(b.lockers[0].Lock), hosts, window)
 		}
 		// The extra Locker is the first holder.
 		few := distantLockers(1 + fewHosts).run(serveLockers)
-		n := distantLockers(1 + manyHosts).run(func(b testbed) numbers { return against(serveLockers(b), few) })
-		rival := distantLockers(1).run(func(b testbed) numbers { return b.serveRedsyncHosts(window) })
-		n["redsync"] = rival.get("rate")
+		n := distantLockers(1 + manyHosts).run(func(b testbed) numbers { return compareRates(serveLockers(b), few) })
+		redsyncResult := distantLockers(1).run(func(b testbed) numbers { return b.serveRedsyncHosts(window) })
+		n["redsync"] = redsyncResult.get("rate")
 		return n
 	}
 }
@@ -64,23 +68,24 @@ func distantLockers(count int) layout { return slices.Repeat(layout{backlogTrip}
 
 // serveRedsyncHosts is serveRandomBacklog for manyHosts that run redsync.
 func (b testbed) serveRedsyncHosts(window time.Duration) numbers {
-	addrs, closeProxies := delayedAddrs(b.fleet, backlogTrip)
+	addrs, closeProxies := startDelayProxies(b.fleet, backlogTrip)
 	defer closeProxies()
-	var hosts []take
+	var hosts []acquireFunc
 	var connecting sync.WaitGroup
 	for range 1 + manyHosts {
 		host := defaultRedsync(addrs)
 		defer host.close()
 		hosts = append(hosts, withBacklogDeadline(host.lock))
-		connecting.Go(func() { _ = host.pair(context.Background()) }) // It only opens the connections, so it may fail.
+		connecting.Go(func() { _ = host.lockAndUnlock(context.Background()) }) // It only opens the connections, so it may fail.
 	}
 	connecting.Wait()
 	return serveRandomBacklog(hosts[0], hosts[1:], window)
 }
 
-// serveRandomBacklog starts calls on random hosts as a Poisson process. A first holder keeps the name until the oldest
-// calls have reached their limit, and the window begins with its release. No error of a call counts as a failure.
-func serveRandomBacklog(firstHolder take, hosts []take, window time.Duration) numbers {
+// serveRandomBacklog starts calls on random hosts as a Poisson process. firstHolder holds the lock until the oldest
+// calls have timed out, and the window begins when it releases the lock. Errors from waiting calls do not count as
+// failures.
+func serveRandomBacklog(firstHolder acquireFunc, hosts []acquireFunc, window time.Duration) numbers {
 	const heldFor = backlogLimit + backlogLimit/3
 	release := must(firstHolder(context.Background(), nameA))
 	m, ctx := newMeter(1, heldFor, window)
@@ -95,7 +100,7 @@ func serveRandomBacklog(firstHolder take, hosts []take, window time.Duration) nu
 		lock := hosts[rand.N(len(hosts))]
 		calls.Go(func() {
 			if unlock, err := lock(ctx, nameA); err == nil {
-				m.hold(func() { use(holdTime) }, unlock)
+				m.hold(func() { simulateWork(holdTime) }, unlock)
 			}
 		})
 		next = next.Add(time.Duration(rand.ExpFloat64() * float64(backlogMeanGap)))
@@ -104,40 +109,40 @@ func serveRandomBacklog(firstHolder take, hosts []take, window time.Duration) nu
 	return m.numbers()
 }
 
-// behindRedsync measures the longest wait for a name that a redsync host holds briefly, and whose release sends no
-// message. A Locker with these options and a second redsync host take turns as the waiter.
+// behindRedsync measures the longest wait for a lock that a redsync host holds briefly and releases without a
+// notification. The waiter alternates between a Locker with the given options and a second redsync host.
 func behindRedsync(opts ...redlock.Option) func(time.Duration) numbers {
-	return func(each time.Duration) numbers {
+	return func(duration time.Duration) numbers {
 		return nearLockers(1).run(func(b testbed) numbers {
-			addrs, closeProxies := delayedAddrs(b.fleet, shortTrip)
+			addrs, closeProxies := startDelayProxies(b.fleet, shortTrip)
 			defer closeProxies()
 			holder := defaultRedsync(addrs)
 			defer holder.close()
 			other := defaultRedsync(addrs)
 			defer other.close()
-			check(other.pair(context.Background())) // The Locker does not have to connect during its wait either.
+			abortOnError(other.lockAndUnlock(context.Background())) // The Locker does not have to connect during its wait either.
 
-			m := &meter{room: 1} // It counts only failures, and a holder too many.
+			m := &meter{capacity: 1} // Without a window, the meter counts only failures and violations.
 			var longest, longestOfRedsync time.Duration
-			for began := time.Now(); time.Since(began) < 3*each; {
-				longest = max(longest, waitBehind(m, holder.lock, by(b.lockers[0].Lock)))
+			for began := time.Now(); time.Since(began) < 3*duration; {
+				longest = max(longest, waitBehind(m, holder.lock, acquireWith(b.lockers[0].Lock)))
 				longestOfRedsync = max(longestOfRedsync, waitBehind(m, holder.lock, other.lock))
 			}
 			return numbers{
-				"longest":  ms(longest),
-				"redsync":  ms(longestOfRedsync),
-				"failed":   float64(m.failed.Load()),
-				surplusKey: float64(m.surplus.Load()),
+				"longest":     ms(longest),
+				"redsync":     ms(longestOfRedsync),
+				"failed":      float64(m.failed.Load()),
+				violationsKey: float64(m.violations.Load()),
 			}
 		}, opts...)
 	}
 }
 
-// waitBehind returns how long a waiter needs for a new name that a holder has just taken for redsyncHold.
-func waitBehind(m *meter, holder, waiter take) time.Duration {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+// waitBehind returns how long waiter takes to acquire a lock that holder has just acquired and holds for redsyncHold.
+func waitBehind(m *meter, holder, waiter acquireFunc) time.Duration {
+	ctx, cancel := context.WithTimeout(context.Background(), drainTimeout)
 	defer cancel()
-	name := freshName()
+	name := uniqueName()
 	release := must(holder(ctx, name))
 	var holding sync.WaitGroup
 	defer holding.Wait()
@@ -154,11 +159,11 @@ func waitBehind(m *meter, holder, waiter take) time.Duration {
 	return waited
 }
 
-// defaultRedsync is a host with clients of its own, and with the default options of redsync and go-redis.
+// defaultRedsync returns a host with its own clients and the default redsync and go-redis options.
 func defaultRedsync(addrs []string) subject {
 	var clients []redis.UniversalClient
 	for _, addr := range addrs {
 		clients = append(clients, redis.NewClient(&redis.Options{Addr: addr}))
 	}
-	return redsyncOn(clients)
+	return newRedsyncSubject(clients)
 }

@@ -12,37 +12,36 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// The measurements of turns that are about semaphores.
+// This file contains the turns suite's measurements of semaphores.
 
 func (b testbed) acquire(ctx context.Context, caller int, name string, permits int) (unlocker, error) {
-	k, err := b.locker(caller).Semaphore(name, permits).Acquire(ctx)
-	return k.Unlock, err
+	handle, err := b.locker(caller).Semaphore(name, permits).Acquire(ctx)
+	return handle.Unlock, err
 }
 
-// refuses reports whether the library has no semaphores of this size.
-func (b testbed) refuses(permits int) bool {
-	unlock, err := b.acquire(context.Background(), 0, freshName(), permits)
+// rejectsSemaphore reports whether the library rejects a semaphore of this size with ErrConfig.
+func (b testbed) rejectsSemaphore(permits int) bool {
+	unlock, err := b.acquire(context.Background(), 0, uniqueName(), permits)
 	if errors.Is(err, redlock.ErrConfig) {
 		return true
 	}
-	check(err)
-	check(unlock(context.Background()))
+	abortOnError(err)
+	abortOnError(unlock(context.Background()))
 	return false
 }
 
-// inUse measures for what part of the time permits are held, with four callers for each.
-func inUse(permits int, hold time.Duration) func(time.Duration) numbers {
-	return func(each time.Duration) numbers {
-		return apart.run(func(b testbed) numbers {
-			if b.refuses(permits) {
+// permitUtilization measures the percentage of time that permits are held, with four callers per permit.
+func permitUtilization(permits int, hold time.Duration) func(time.Duration) numbers {
+	return func(duration time.Duration) numbers {
+		return equidistant.run(func(b testbed) numbers {
+			if b.rejectsSemaphore(permits) {
 				return numbers{refusedKey: 1}
 			}
-			name := freshName()
-			m, ctx := newMeter(permits, hold+each/4, each)
+			name := uniqueName()
+			m, ctx := newMeter(permits, hold+duration/4, duration)
 			var granted atomic.Int64
 			work := func() {
-				// The first holds end one after the other. With equal ones, all permits
-				// would change hands at the same moment, again and again.
+				// Stagger the first holds. Otherwise all permits would keep changing hands at the same moment.
 				share := min(granted.Add(1), int64(permits))
 				select {
 				case <-time.After(hold * time.Duration(share) / time.Duration(permits)):
@@ -60,39 +59,39 @@ func inUse(permits int, hold time.Duration) func(time.Duration) numbers {
 	}
 }
 
-// grantsToMany compares the rate of a semaphore at which most clients wait with one at which none has to.
-func grantsToMany(each time.Duration) numbers {
+// contendedPermitRate compares the throughput of a semaphore when most clients must wait and when none must.
+func contendedPermitRate(duration time.Duration) numbers {
 	const permits = 10
 	return loopback.run(func(b testbed) numbers {
-		with := func(clients int) numbers {
-			name := freshName()
+		measureWith := func(clients int) numbers {
+			name := uniqueName()
 			lock := func(ctx context.Context, i int) (unlocker, error) { return b.acquire(ctx, i, name, permits) }
-			return briefTurns(clients, permits, each, lock)
+			return measureShortHolds(clients, permits, duration, lock)
 		}
-		few := with(permits)
-		return against(with(100), few)
+		few := measureWith(permits)
+		return compareRates(measureWith(100), few)
 	})
 }
 
-// costOfMany compares the time in scripts that a node needs for an acquisition and its release,
-// at a large and a small semaphore. Of both, so many percent are held all the time.
-func costOfMany(percentHeld int) func(time.Duration) numbers {
-	return func(each time.Duration) numbers {
-		with := func(permits int) numbers {
+// largeSemaphoreCost compares a node's script time per acquire/release cycle for a large and a small semaphore. In
+// both, percentHeld percent of the permits are held at all times.
+func largeSemaphoreCost(percentHeld int) func(time.Duration) numbers {
+	return func(duration time.Duration) numbers {
+		measureWith := func(permits int) numbers {
 			measure := func(b testbed) numbers {
-				if b.refuses(permits) {
+				if b.rejectsSemaphore(permits) {
 					return numbers{refusedKey: 1}
 				}
-				return b.rotate(permits, permits*percentHeld/100, each/2)
+				return b.rotatePermits(permits, permits*percentHeld/100, duration/2)
 			}
-			// Renewals are not to count as cost. A longer TTL would make the permits long locks.
+			// The TTL is long enough to keep renewals out of the cost. A longer TTL would make the permits long locks.
 			return loopback.run(measure, redlock.WithTTL(time.Minute))
 		}
-		large := with(10_000)
+		large := measureWith(10_000)
 		if large.has(refusedKey) {
 			return large
 		}
-		small := with(1000)
+		small := measureWith(1000)
 		return numbers{
 			"us": large.get("us"), "base": small.get("us"), "ratio": large.get("us") / max(1, small.get("us")),
 			"commands": large.get("commands"), "base_commands": small.get("commands"), "failed": large.get("failed") + small.get("failed"),
@@ -100,11 +99,12 @@ func costOfMany(percentHeld int) func(time.Duration) numbers {
 	}
 }
 
-// rotate takes so many permits. Then it releases the oldest for each new one, for a time, and counts what
-// that costs a node. A caller that took and released the same permit would never have to search for one.
-func (b testbed) rotate(permits, held int, d time.Duration) numbers {
-	name := freshName()
-	ctx, cancel := context.WithTimeout(context.Background(), d+patience)
+// rotatePermits acquires held permits, and then keeps replacing the oldest with a new one for the duration d. It
+// returns a node's cost per replacement. A caller that acquired and released the same permit would never have to search
+// for a free one.
+func (b testbed) rotatePermits(permits, held int, d time.Duration) numbers {
+	name := uniqueName()
+	ctx, cancel := context.WithTimeout(context.Background(), d+drainTimeout)
 	var callers sync.WaitGroup
 	defer callers.Wait()
 	defer cancel()
@@ -112,7 +112,7 @@ func (b testbed) rotate(permits, held int, d time.Duration) numbers {
 	const fillers = 32
 	oldestFirst := make(chan unlocker, held)
 	var begun atomic.Int64
-	failed := atOnce(fillers, patience, func(ctx context.Context, i int) error {
+	failed := runConcurrently(fillers, drainTimeout, func(ctx context.Context, i int) error {
 		for begun.Add(1) <= int64(held) {
 			unlock, err := b.acquire(ctx, i, name, permits)
 			if err != nil {
@@ -126,7 +126,7 @@ func (b testbed) rotate(permits, held int, d time.Duration) numbers {
 		return failedRotation(failed)
 	}
 
-	// Each Locker has one more call under way, whose permit is passed on when an old one has been released.
+	// Each Locker keeps one more call in flight, whose permit replaces the next one that is released.
 	fresh := make(chan unlocker)
 	for i := range b.lockers {
 		callers.Go(func() {
@@ -143,8 +143,8 @@ func (b testbed) rotate(permits, held int, d time.Duration) numbers {
 			}
 		})
 	}
-	time.Sleep(settling)
-	since := served(b.fleet)
+	time.Sleep(settleTime)
+	serverUsage := trackServerUsage(b.fleet)
 	count := 0.0
 	for began := time.Now(); count == 0 || time.Since(began) < d; count++ {
 		if unlock := <-oldestFirst; unlock(ctx) != nil {
@@ -157,7 +157,7 @@ func (b testbed) rotate(permits, held int, d time.Duration) numbers {
 			return failedRotation(1)
 		}
 	}
-	used := since()
+	used := serverUsage()
 	return numbers{"us": used.get("scripts_us") / count, "commands": used.get("commands") / count, "failed": 0}
 }
 
@@ -166,29 +166,30 @@ func failedRotation(failures float64) numbers {
 	return numbers{"us": 0, "commands": 0, "failed": failures}
 }
 
-// servedCall is when a call began, and when it returned with what it wanted.
+// servedCall records when a call began and when it returned.
 type servedCall struct{ began, served time.Time }
 
-// overtakenPermits measures how many Fair calls of 100 clients for 10 permits are overtaken by more than two round trips.
-func overtakenPermits(each time.Duration) numbers {
+// overtakenPermits measures how many Fair calls of 100 clients for 10 permits are overtaken by more than two round
+// trips.
+func overtakenPermits(duration time.Duration) numbers {
 	const permits, clients = 10, 100
 	return nearLockers(4).run(func(b testbed) numbers {
 		b.queueOnce()
-		name := freshName()
-		m, ctx := newMeter(permits, each/4, 2*each)
-		// The last calls are served too, or those that were overtaken most would not count.
+		name := uniqueName()
+		m, ctx := newMeter(permits, duration/4, 2*duration)
+		// Let the last calls finish after the window. Otherwise the most overtaken calls would not count.
 		lastCalls := cancelledAfter(time.Until(m.to) + giveUpAfter)
 		callsByClient := make([][]servedCall, clients)
 		var all sync.WaitGroup
 		for i := range clients {
 			lock := func(context.Context) (unlocker, error) {
 				began := time.Now()
-				k, err := b.locker(i).Semaphore(name, permits).Acquire(lastCalls, redlock.Fair())
+				handle, err := b.locker(i).Semaphore(name, permits).Acquire(lastCalls, redlock.Fair())
 				if err != nil && ctx.Err() != nil {
-					m.failed.Add(1) // The meter excuses errors after its window.
+					m.failed.Add(1) // The meter ignores errors after its window.
 				}
 				callsByClient[i] = append(callsByClient[i], servedCall{began, time.Now()})
-				return k.Unlock, err
+				return handle.Unlock, err
 			}
 			work := func() { time.Sleep(5*time.Millisecond + rand.N(10*time.Millisecond)) }
 			all.Go(func() { m.loop(ctx, lock, work) })
@@ -201,7 +202,8 @@ func overtakenPermits(each time.Duration) numbers {
 	})
 }
 
-// percentOvertaken returns the share of the calls for which another began later and was served earlier, each by more than margin.
+// percentOvertaken returns the share of the calls for which another began later and was served earlier, each by more
+// than margin.
 func percentOvertaken(calls []servedCall, margin time.Duration) float64 {
 	overtaken := 0
 	for _, c := range calls {

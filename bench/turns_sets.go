@@ -15,17 +15,17 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// The measurements of turns that are about what waiting sets cost other callers.
+// This file contains the turns suite's measurements of how waiting multi-locks (sets) delay other callers.
 
-// giveUpAfter ends the calls that a library would leave waiting for ever.
+// giveUpAfter is the timeout for calls that might otherwise wait forever.
 const giveUpAfter = 3 * time.Second
 
-// transfers measures the median wait of transfers between two of ten accounts, while a third account stays held.
-// Every transfer also locks the shared names. One has failed if it does not touch the held account and is not served.
+// transfers measures the median wait of transfers between two of ten accounts, while a third account stays held. Every
+// transfer also locks the shared names. A transfer fails if it times out although it does not need the held account.
 func transfers(shared ...string) func(time.Duration) numbers {
 	const accounts, interval, hold = 10, 40 * time.Millisecond, 2 * time.Millisecond
 	account := func(number int) string { return fmt.Sprint("bench:account:", number) }
-	return func(each time.Duration) numbers {
+	return func(duration time.Duration) numbers {
 		return nearLockers(2).run(func(b testbed) numbers {
 			ctx, stop := context.WithCancel(context.Background())
 			defer stop()
@@ -33,10 +33,10 @@ func transfers(shared ...string) func(time.Duration) numbers {
 			defer held.Unlock(context.Background())
 
 			// Delays take a while to spread from the held account, so the first transfers do not count.
-			warmup := int(2 * each / interval)
-			count := warmup + max(5, int(2*each/interval))
+			warmup := int(2 * duration / interval)
+			count := warmup + max(5, int(2*duration/interval))
 			random := rand.New(rand.NewPCG(1, 2))
-			m := &meter{room: math.MaxInt}
+			m := &meter{capacity: math.MaxInt}
 			var waits sharedSample
 			var blocked, unblocked sync.WaitGroup
 			for i := range count {
@@ -55,7 +55,7 @@ func transfers(shared ...string) func(time.Duration) numbers {
 							m.failed.Add(1)
 							return
 						}
-						m.hold(func() { use(hold) }, unlock)
+						m.hold(func() { simulateWork(hold) }, unlock)
 					})
 				}
 				time.Sleep(interval)
@@ -85,20 +85,20 @@ func (s *sharedSample) add(took time.Duration) {
 func lockWithin(ctx context.Context, limit time.Duration, set *multilock.Set) (unlocker, error) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	k, err := set.Lock(ctx)
-	return k.Unlock, err
+	handle, err := set.Lock(ctx)
+	return handle.Unlock, err
 }
 
-// startWaitingSets has so many sets wait for two names, one after the other and on all Lockers but the first.
-// The function that it returns ends them.
+// startWaitingSets starts count multi-lock calls for two names, interval apart, on all Lockers but the first. The
+// returned function cancels them.
 func (b testbed) startWaitingSets(count int, interval time.Duration, first, second string) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var sets sync.WaitGroup
 	for i := range count {
 		set := multilock.New(b.lockers[1+i%(len(b.lockers)-1)], first, second)
 		sets.Go(func() {
-			if k, err := set.Lock(ctx); err == nil {
-				_ = k.Unlock(context.Background())
+			if handle, err := set.Lock(ctx); err == nil {
+				_ = handle.Unlock(context.Background())
 			}
 		})
 		time.Sleep(interval)
@@ -109,68 +109,69 @@ func (b testbed) startWaitingSets(count int, interval time.Duration, first, seco
 	}
 }
 
-// waitFor has the first Locker take and release a name. It returns how long the call waited, and whether it failed.
-func (b testbed) waitFor(ctx context.Context, name string) numbers {
+// measureWait acquires and releases a lock on the first Locker. It returns how long the call waited, and whether it
+// failed.
+func (b testbed) measureWait(ctx context.Context, name string) numbers {
 	began := time.Now()
-	k, err := b.lockers[0].Lock(ctx, name, redlock.Wait(giveUpAfter))
+	handle, err := b.lockers[0].Lock(ctx, name, redlock.Wait(giveUpAfter))
 	n := numbers{"longest": ms(time.Since(began)), "failed": 0}
-	if err != nil || k.Unlock(ctx) != nil {
+	if err != nil || handle.Unlock(ctx) != nil {
 		n["failed"] = 1
 	}
 	return n
 }
 
-// freeNameBehindSets measures how long a name stays free for a caller that came after 30 sets, each of which has its own
-// Locker. The sets also want a name that stays held. The figure is the worse of two: the wanted name was free all along,
-// or it is released while the caller waits.
-func freeNameBehindSets(each time.Duration) numbers {
+// freeLockBehindSets measures how long a caller waits for a free lock behind 30 multi-locks, each on its own Locker.
+// The multi-locks also need a second lock that stays held. The result is the worse of two cases: the wanted lock is
+// free from the start, or it is released while the caller waits.
+func freeLockBehindSets(duration time.Duration) numbers {
 	const sets = 30
-	with := func(b testbed, heldFor time.Duration) numbers {
+	measureWith := func(b testbed, heldFor time.Duration) numbers {
 		b.queueOnce()
 		ctx := context.Background()
-		held, wanted := freshName(), freshName()
+		held, wanted := uniqueName(), uniqueName()
 		blocker := must(b.lockers[0].Lock(ctx, held))
 		defer blocker.Unlock(ctx)
 		release := func() {}
 		if heldFor > 0 {
-			k := must(b.lockers[1].Lock(ctx, wanted))
-			release = func() { _ = k.Unlock(ctx) }
+			handle := must(b.lockers[1].Lock(ctx, wanted))
+			release = func() { _ = handle.Unlock(ctx) }
 		}
 		stop := b.startWaitingSets(sets, shortTrip, held, wanted)
 		defer stop()
 		time.Sleep(10 * shortTrip) // The last set is in the queues by then.
 		time.AfterFunc(heldFor, release)
-		n := b.waitFor(ctx, wanted)
+		n := b.measureWait(ctx, wanted)
 		n.add("longest", -ms(heldFor))
 		return n
 	}
 	return nearLockers(1 + sets).run(func(b testbed) numbers {
-		both := series{with(b, 0), with(b, each/2)}
+		both := series{measureWith(b, 0), measureWith(b, duration/2)}
 		return numbers{"longest": both.max("longest"), "failed": both.sum("failed")}
 	})
 }
 
-// readerBehindSets measures how long a reader of one name waits for a second, free name, while two sets wait for both.
-// The sets cannot be served before the reader is. What they reserve may grow with their wait, up to a TTL, so the TTL is
-// short and the reader lets them wait for several.
-func readerBehindSets(each time.Duration) numbers {
+// readerBehindSets measures how long the holder of a read lock waits for a second, free lock while two multi-locks wait
+// for both. The multi-locks cannot proceed until the reader does. Their reservation of the free lock may grow with
+// their wait, up to one TTL, so the TTL is short and the reader lets them wait for several TTLs.
+func readerBehindSets(duration time.Duration) numbers {
 	measure := func(b testbed) numbers {
 		shared := must(b.lockers[0].RLock(context.Background(), nameA))
 		defer shared.Unlock(context.Background())
-		stop := b.startWaitingSets(2, each/3, nameA, nameB)
+		stop := b.startWaitingSets(2, duration/3, nameA, nameB)
 		defer stop()
-		time.Sleep(6 * each)
-		return b.waitFor(shared.Context(), nameB)
+		time.Sleep(6 * duration)
+		return b.measureWait(shared.Context(), nameB)
 	}
 	return nearLockers(2).run(measure, redlock.WithTTL(500*time.Millisecond))
 }
 
-// nestedBesideSets counts the jobs of six workers that need the same two names, scaled to 8 s. One worker locks the
-// names one after the other, and the others lock them as a set.
-func nestedBesideSets(each time.Duration) numbers {
+// nestedLocksWithSets counts the jobs completed by six workers that need the same two locks, scaled to 8 s. One worker
+// acquires the locks sequentially, and the others use a multi-lock.
+func nestedLocksWithSets(duration time.Duration) numbers {
 	const workers, job, scaledTo = 6, 20 * time.Millisecond, 8 * time.Second
 	return nearLockers(workers).run(func(b testbed) numbers {
-		m, ctx := newMeter(1, each/2, 2*each)
+		m, ctx := newMeter(1, duration/2, 2*duration)
 		var all sync.WaitGroup
 		for i, l := range b.lockers {
 			lock := func(ctx context.Context) (unlocker, error) { return setOfTwo(ctx, l, i) }
@@ -182,7 +183,7 @@ func nestedBesideSets(each time.Duration) numbers {
 		}
 		all.Wait()
 		n := m.numbers()
-		return numbers{"jobs": n.get("rate") * scaledTo.Seconds(), "failed": n.get("failed"), surplusKey: n.get(surplusKey)}
+		return numbers{"jobs": n.get("rate") * scaledTo.Seconds(), "failed": n.get("failed"), violationsKey: n.get(violationsKey)}
 	})
 }
 

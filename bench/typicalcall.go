@@ -51,7 +51,7 @@ func typicalRedlock(fleet *redlocktest.Fleet) subject {
 
 // typicalRedsync calls LockContext and UnlockContext, with one pool for each node.
 func typicalRedsync(opts ...redsync.Option) opener {
-	return withCancellableContext(rival(applicationClients, opts...))
+	return withCancellableContext(redsyncOpener(applicationClients, opts...))
 }
 
 // withCancellableContext makes each cycle use the library's waiting call and a new cancellable context.
