@@ -37,27 +37,27 @@ func TestClusterFile(t *testing.T) {
 		port := fmt.Sprint("${REDLOCK_PORTS:-710}", i)
 		s := c.Services[name]
 		flags := strings.Join(s.Entrypoint, " ")
-		for what, ok := range map[string]bool{
-			"a port of its own":            slices.Equal(s.Command, []string{"--port", port}),
+		for requirement, ok := range map[string]bool{
+			"a separate port":              slices.Equal(s.Command, []string{"--port", port}),
 			"the same port on loopback":    slices.Contains(c.Services["network"].Ports, "127.0.0.1:"+port+":"+port),
 			"the common network":           s.Network == "service:network",
-			"a place in the cluster":       slices.Contains(c.Services["create"].Command, "127.0.0.1:"+port),
-			"a volume of its own":          slices.Equal(s.Volumes, []string{name + ":/data"}),
-			"the image by a variable":      s.Image == "${REDLOCK_IMAGE:-"+docker.LocalImage+"}",
+			"cluster membership":           slices.Contains(c.Services["create"].Command, "127.0.0.1:"+port),
+			"a separate volume":            slices.Equal(s.Volumes, []string{name + ":/data"}),
+			"a configurable image":         s.Image == "${REDLOCK_IMAGE:-"+docker.LocalImage+"}",
 			"no eviction":                  strings.Contains(flags, "--maxmemory-policy noeviction"),
-			"service with a shard down":    strings.Contains(flags, "--cluster-require-full-coverage no"),
+			"available with a shard down":  strings.Contains(flags, "--cluster-require-full-coverage no"),
 			"a restart policy":             s.Restart == "unless-stopped",
 			"a health check without shell": slices.Equal(s.Healthcheck.Test, []string{"CMD", "redis-cli", "-p", port, "-e", "ping"}),
 		} {
 			if !ok {
-				t.Errorf("%s lacks %s: %+v", name, what, s)
+				t.Errorf("%s: requirement not met: %s: %+v", name, requirement, s)
 			}
 		}
 	}
 }
 
-// The cluster forms by itself, and gives locks to the host through one URL. A lock outlives a master that is killed,
-// and the replica takes that master's place.
+// The cluster forms automatically, and the host can acquire locks through one URL. When a master is killed, its replica
+// takes over and a held lock survives.
 func TestClusterUp(t *testing.T) {
 	docker.RequireDocker(t)
 	image, imageErr := docker.EnsureImage(t.Context())
@@ -65,8 +65,8 @@ func TestClusterUp(t *testing.T) {
 	require.NoError(t, errors.Join(imageErr, err))
 	t.Setenv("REDLOCK_IMAGE", image)
 	t.Setenv("REDLOCK_PORTS", fmt.Sprint(port/10))
-	defer compose(t, clusterFile, "down", "-v")
-	compose(t, clusterFile, "up", "-d")
+	defer mustRunCompose(t, clusterFile, "down", "-v")
+	mustRunCompose(t, clusterFile, "up", "-d")
 
 	ctx := t.Context()
 	var servers []*redis.Client
@@ -75,7 +75,7 @@ func TestClusterUp(t *testing.T) {
 		defer server.Close()
 		servers = append(servers, server)
 	}
-	count := func(text string) (n int) {
+	serversReporting := func(text string) (n int) {
 		for _, server := range servers {
 			reply := server.Info(ctx, "replication").Val() + server.ClusterInfo(ctx).Val()
 			if strings.Contains(reply, text) {
@@ -84,22 +84,26 @@ func TestClusterUp(t *testing.T) {
 		}
 		return n
 	}
-	eventually(t, "the cluster has formed", func() bool { return count("cluster_state:ok") == 6 && count("master_link_status:up") == 3 })
+	require.Eventually(t, hangTimeout, "the cluster has formed", func() bool {
+		return serversReporting("cluster_state:ok") == 6 && serversReporting("master_link_status:up") == 3
+	})
 
 	urls := []string{fmt.Sprintf("redis+cluster://127.0.0.1:%d?addr=127.0.0.1:%d", port, port+1)}
-	first, err := open(t, urls, true).Lock(ctx, "job", redlock.Wait(guard))
+	first, err := mustOpenAndBootstrap(t, urls).Lock(ctx, "job", redlock.Wait(hangTimeout))
 	require.NoError(t, err)
-	compose(t, clusterFile, "kill", "server-1")
-	eventually(t, "a replica has taken over", func() bool { return count("role:master") == 3 && count("role:slave") == 2 })
+	mustRunCompose(t, clusterFile, "kill", "server-1")
+	require.Eventually(t, hangTimeout, "a replica has taken over", func() bool {
+		return serversReporting("role:master") == 3 && serversReporting("role:slave") == 2
+	})
 
-	other := open(t, urls, false)
+	other := mustOpen(t, urls)
 	if _, err := other.Lock(ctx, "job", redlock.Wait(time.Second)); err == nil {
-		t.Fatal("two hold it")
+		t.Fatal("a second client acquired the held lock")
 	}
 	require.NoError(t, first.Unlock(ctx))
-	next, err := other.Lock(ctx, "job", redlock.Wait(guard))
+	next, err := other.Lock(ctx, "job", redlock.Wait(hangTimeout))
 	require.NoError(t, err)
 	if next.Token() <= first.Token() {
-		t.Errorf("token %d after %d", next.Token(), first.Token())
+		t.Errorf("got token %d, want more than the previous token %d", next.Token(), first.Token())
 	}
 }

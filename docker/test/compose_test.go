@@ -1,5 +1,5 @@
-// Package test tests ../compose.yaml: as text, run by Compose, and run by ory/dockertest,
-// as the database of many a service is in its tests. It tests ../compose-cluster.yaml in the first two ways.
+// Package test checks the settings in ../compose.yaml and ../compose-cluster.yaml, and runs both with Docker Compose.
+// It also runs the servers of compose.yaml with ory/dockertest, as an application's tests might.
 package test
 
 import (
@@ -29,11 +29,11 @@ import (
 )
 
 const (
-	file  = "../compose.yaml"
-	guard = time.Minute // there for hangs
+	composeFile = "../compose.yaml"
+	hangTimeout = time.Minute
 )
 
-func init() { logging.Disable() } // what go-redis has to say about dead nodes
+func init() { logging.Disable() } // Suppress go-redis logs about unreachable nodes.
 
 type service struct {
 	Image, Restart          string
@@ -45,14 +45,14 @@ type service struct {
 	}
 }
 
-// services are the five of the file, which has the fields of service and no others.
-func services(t *testing.T) map[string]service {
+// mustReadServices returns the five services in the Compose file, and fails the test on unknown fields.
+func mustReadServices(t *testing.T) map[string]service {
 	var c struct {
 		Master   service `yaml:"x-master"`
 		Services map[string]service
 		Volumes  map[string]any
 	}
-	text, err := os.ReadFile(file)
+	text, err := os.ReadFile(composeFile)
 	decoder := yaml.NewDecoder(strings.NewReader(string(text)))
 	decoder.KnownFields(true)
 	require.NoError(t, errors.Join(err, decoder.Decode(&c)))
@@ -62,40 +62,42 @@ func services(t *testing.T) map[string]service {
 	return c.Services
 }
 
-// Five masters that share nothing, each as the rules of a lock service want it.
-func TestFile(t *testing.T) {
-	for name, s := range services(t) {
-		n, command, health := strings.TrimPrefix(name, "master-"), strings.Join(s.Command, " "), s.Healthcheck
-		for what, ok := range map[string]bool{
-			"a port of its own, on loopback": slices.Equal(s.Ports, []string{"127.0.0.1:${REDLOCK_PORTS:-700}" + n + ":6379"}),
-			"a volume of its own":            slices.Equal(s.Volumes, []string{name + ":/data"}),
-			"the image by a variable":        s.Image == "${REDLOCK_IMAGE:-"+docker.LocalImage+"}",
-			"no eviction":                    strings.Contains(command, "--maxmemory-policy noeviction") && slices.Contains(s.Command, "--maxmemory"),
-			"persistence by choice":          strings.Contains(command, "--appendonly yes --appendfsync everysec"),
-			"independence":                   !strings.Contains(command, "--replicaof"),
-			"flags for any image":            strings.HasPrefix(command, "-"),
-			"a restart policy":               s.Restart == "unless-stopped",
-			"a health check without shell":   slices.Equal(health.Test, []string{"CMD", "redis-cli", "-e", "ping"}),
-			"a health check that ends":       health.Timeout > 0 && health.Interval > 0 && health.Retries > 0,
+// The Compose file defines five independent masters with the settings that locks need.
+func TestComposeFile(t *testing.T) {
+	for name, s := range mustReadServices(t) {
+		n := strings.TrimPrefix(name, "master-")
+		command := strings.Join(s.Command, " ")
+		health := s.Healthcheck
+		for requirement, ok := range map[string]bool{
+			"a separate port on loopback":  slices.Equal(s.Ports, []string{"127.0.0.1:${REDLOCK_PORTS:-700}" + n + ":6379"}),
+			"a separate volume":            slices.Equal(s.Volumes, []string{name + ":/data"}),
+			"a configurable image":         s.Image == "${REDLOCK_IMAGE:-"+docker.LocalImage+"}",
+			"no eviction":                  strings.Contains(command, "--maxmemory-policy noeviction") && slices.Contains(s.Command, "--maxmemory"),
+			"AOF persistence":              strings.Contains(command, "--appendonly yes --appendfsync everysec"),
+			"no replication":               !strings.Contains(command, "--replicaof"),
+			"a command of flags only":      strings.HasPrefix(command, "-"),
+			"a restart policy":             s.Restart == "unless-stopped",
+			"a health check without shell": slices.Equal(health.Test, []string{"CMD", "redis-cli", "-e", "ping"}),
+			"health check limits":          health.Timeout > 0 && health.Interval > 0 && health.Retries > 0,
 		} {
 			if !ok {
-				t.Errorf("%s lacks %s: %+v", name, what, s)
+				t.Errorf("%s: requirement not met: %s: %+v", name, requirement, s)
 			}
 		}
 	}
 }
 
-// compose runs docker compose, or else docker-compose, on a file and under a name of its own.
-func compose(t *testing.T, file string, args ...string) string {
+// mustRunCompose runs docker compose, or else docker-compose, with a project name that is unique to this process.
+func mustRunCompose(t *testing.T, file string, args ...string) string {
 	command := []string{"docker", "compose"}
 	if exec.Command("docker", "compose", "version").Run() != nil {
 		if _, err := exec.LookPath("docker-compose"); err != nil {
-			docker.Missing(t, "neither docker compose nor docker-compose is here")
+			docker.Missing(t, "neither docker compose nor docker-compose is installed")
 		}
 		command = []string{"docker-compose"}
 	}
 	command = append(command, "-p", fmt.Sprint("redlock-test-", os.Getpid()), "-f", file)
-	ctx, cancel := context.WithTimeout(context.Background(), 5*guard)
+	ctx, cancel := context.WithTimeout(context.Background(), 5*hangTimeout)
 	defer cancel()
 	out, err := exec.CommandContext(ctx, command[0], append(command[1:], args...)...).CombinedOutput()
 	if err != nil {
@@ -104,66 +106,65 @@ func compose(t *testing.T, file string, args ...string) string {
 	return string(out)
 }
 
-// The masters come up, Docker calls them healthy, and they give locks; one that ends comes
-// back by itself, and votes after its quarantine.
-func TestUp(t *testing.T) {
+// The masters start, pass their health checks and grant locks. Docker restarts a master that exits, and that master
+// votes again after its quarantine.
+func TestComposeUp(t *testing.T) {
 	docker.RequireDocker(t)
 	image, imageErr := docker.EnsureImage(t.Context())
 	port, err := docker.FreePorts(5)
 	require.NoError(t, errors.Join(imageErr, err))
 	t.Setenv("REDLOCK_IMAGE", image)
 	t.Setenv("REDLOCK_PORTS", fmt.Sprint(port/10))
-	compose(t, file, "config", "-q")
-	defer compose(t, file, "down", "-v")
-	compose(t, file, "up", "-d")
-	eventually(t, "all are healthy", func() bool { return strings.Count(compose(t, file, "ps"), "(healthy)") == 5 })
+	mustRunCompose(t, composeFile, "config", "-q")
+	defer mustRunCompose(t, composeFile, "down", "-v")
+	mustRunCompose(t, composeFile, "up", "-d")
+	require.Eventually(t, hangTimeout, "all masters are healthy", func() bool {
+		return strings.Count(mustRunCompose(t, composeFile, "ps"), "(healthy)") == 5
+	})
 
 	var urls []string
 	for i := range 5 {
 		urls = append(urls, fmt.Sprint("redis://127.0.0.1:", port+i))
 	}
-	l, ctx := open(t, urls, true), t.Context()
+	locker := mustOpenAndBootstrap(t, urls)
+	ctx := t.Context()
 	first := redis.NewClient(&redis.Options{Addr: fmt.Sprint("127.0.0.1:", port)})
 	defer first.Close()
-	votes := func() bool {
-		k, err := l.Lock(ctx, "job", redlock.Wait(guard))
+	firstMasterVotes := func() bool {
+		lock, err := locker.Lock(ctx, "job", redlock.Wait(hangTimeout))
 		require.NoError(t, err)
-		defer func() { require.NoError(t, k.Unlock(ctx)) }()
-		time.Sleep(50 * time.Millisecond) // a win does not wait for the slowest
-		return first.Get(ctx, k.Name()).Val() == k.Value()
+		defer func() { require.NoError(t, lock.Unlock(ctx)) }()
+		time.Sleep(50 * time.Millisecond) // Lock does not wait for the slowest node.
+		return first.Get(ctx, lock.Name()).Val() == lock.Value()
 	}
-	eventually(t, "the master votes", votes)
-	first.ShutdownNoSave(ctx) // not our doing, for Docker
-	eventually(t, "the master is back, and votes", votes)
+	require.Eventually(t, hangTimeout, "the master votes", firstMasterVotes)
+	first.ShutdownNoSave(ctx) // Unlike docker stop, this triggers the restart policy.
+	require.Eventually(t, hangTimeout, "the master is back, and votes", firstMasterVotes)
 }
 
-// open is a Locker on masters that may still be starting.
-func open(t *testing.T, urls []string, bootstrap bool) *redlock.Locker {
-	l, err := redlock.Open(urls, redlock.WithTTL(4*time.Second), redlock.WithNodeTimeout(time.Second))
+// mustOpen returns a Locker that is closed when the test ends.
+func mustOpen(t *testing.T, urls []string) *redlock.Locker {
+	locker, err := redlock.Open(urls, redlock.WithTTL(4*time.Second), redlock.WithNodeTimeout(time.Second))
 	require.NoError(t, err)
-	t.Cleanup(func() { _ = l.Close() })
-	if bootstrap {
-		eventually(t, "a majority answers", func() bool {
-			err = l.Bootstrap(t.Context())
-			return !errors.Is(err, redlock.ErrNoQuorum)
-		})
-		require.NoError(t, err)
-	}
-	return l
+	t.Cleanup(func() { _ = locker.Close() })
+	return locker
 }
 
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for end := time.Now().Add(guard); !ok(); time.Sleep(50 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("never happened: %s", what)
-		}
-	}
+// mustOpenAndBootstrap is like mustOpen, and also bootstraps the masters, which may still be starting.
+func mustOpenAndBootstrap(t *testing.T, urls []string) *redlock.Locker {
+	locker := mustOpen(t, urls)
+	var err error
+	require.Eventually(t, hangTimeout, "a majority answers", func() bool {
+		err = locker.Bootstrap(t.Context())
+		return !errors.Is(err, redlock.ErrNoQuorum)
+	})
+	require.NoError(t, err)
+	return locker
 }
 
-// masters starts those of the compose file, and returns their URLs and how to kill
-// one.
-func masters(t *testing.T) (urls []string, kill func(i int) error) {
+// mustStartMasters starts the masters of the Compose file with dockertest. It returns their URLs and a function that
+// kills one of them.
+func mustStartMasters(t *testing.T) (urls []string, kill func(i int) error) {
 	t.Helper()
 	docker.RequireDocker(t)
 	image, imageErr := docker.EnsureImage(t.Context())
@@ -171,29 +172,33 @@ func masters(t *testing.T) (urls []string, kill func(i int) error) {
 	host, err := os.Hostname()
 	require.NoError(t, errors.Join(imageErr, poolErr, err))
 	name, tag, _ := strings.Cut(image, ":")
-	labels := map[string]string{ // by which the next run of chaos/docker removes what a killed test left
+	// With these labels, the next run of chaos/docker removes the containers that a killed test left behind.
+	labels := map[string]string{
 		"io.quorumlock.redlock.fleet": "dockertest", "io.quorumlock.redlock.host": host, "io.quorumlock.redlock.pid": strconv.Itoa(os.Getpid()),
 	}
 	var ids []string
-	for _, master := range services(t) {
+	for _, master := range mustReadServices(t) {
 		r, err := pool.RunWithOptions(&dockertest.RunOptions{Repository: name, Tag: tag, Cmd: master.Command, Labels: labels})
 		require.NoError(t, err)
 		t.Cleanup(func() { require.NoError(t, pool.Purge(r)) })
-		ids, urls = append(ids, r.Container.ID), append(urls, "redis://"+r.GetHostPort("6379/tcp"))
+		ids = append(ids, r.Container.ID)
+		urls = append(urls, "redis://"+r.GetHostPort("6379/tcp"))
 	}
 	return urls, func(i int) error {
 		return pool.Client.KillContainer(dc.KillContainerOptions{ID: ids[i], Signal: dc.SIGKILL})
 	}
 }
 
-// One of the masters dies when it has granted a lock and not yet replied. The lock is had all the
-// same, by nobody else, and the next has a larger token.
+// A master is killed after it grants a lock but before its reply arrives. The lock is still acquired and exclusive, and
+// the next holder gets a larger fencing token.
 func TestKillInMidAcquire(t *testing.T) {
-	urls, kill := masters(t)
+	urls, kill := mustStartMasters(t)
 	proxies, err := redlocktest.Before(urls)
 	require.NoError(t, err)
 	defer proxies.Close()
-	a, b, ctx := open(t, proxies.URLs(), true), open(t, proxies.URLs(), false), t.Context()
+	a := mustOpenAndBootstrap(t, proxies.URLs())
+	b := mustOpen(t, proxies.URLs())
+	ctx := t.Context()
 	var dying atomic.Bool
 	killed := make(chan error, 1)
 	for i, n := range proxies.Nodes() {
@@ -206,16 +211,16 @@ func TestKillInMidAcquire(t *testing.T) {
 			return redlocktest.Action{Fate: redlocktest.Reset}
 		})
 	}
-	first, err := a.Lock(ctx, "job", redlock.Wait(guard))
+	first, err := a.Lock(ctx, "job", redlock.Wait(hangTimeout))
 	require.NoError(t, err)
-	eventually(t, "a master is killed", func() bool { return len(killed) > 0 })
+	require.Eventually(t, hangTimeout, "a master is killed", func() bool { return len(killed) > 0 })
 	if _, err := b.Lock(ctx, "job", redlock.Wait(time.Second)); err == nil {
-		t.Fatal("two hold it")
+		t.Fatal("a second client acquired the held lock")
 	}
 	require.NoError(t, errors.Join(<-killed, first.Unlock(ctx)))
-	next, err := b.Lock(ctx, "job", redlock.Wait(guard))
+	next, err := b.Lock(ctx, "job", redlock.Wait(hangTimeout))
 	require.NoError(t, err)
 	if next.Token() <= first.Token() {
-		t.Errorf("token %d after %d", next.Token(), first.Token())
+		t.Errorf("got token %d, want more than the previous token %d", next.Token(), first.Token())
 	}
 }

@@ -19,28 +19,28 @@ import (
 
 type fenceFunc func(ctx context.Context, tx *sql.Tx, table string, token uint64) error
 
-// eachFence runs test for FenceSQL and for FencePgx.
-func eachFence(t *testing.T, test func(t *testing.T, fence fenceFunc)) {
+// forEachFence runs test for FenceSQL and for FencePgx.
+func forEachFence(t *testing.T, test func(t *testing.T, fence fenceFunc)) {
 	t.Run("FenceSQL", func(t *testing.T) { test(t, leader.FenceSQL) })
 	t.Run("FencePgx", func(t *testing.T) {
 		test(t, func(ctx context.Context, tx *sql.Tx, table string, token uint64) error {
-			return leader.FencePgx(ctx, pgx.Tx(onSQL{tx: tx}), table, token)
+			return leader.FencePgx(ctx, pgx.Tx(sqlitePgxTx{tx: tx}), table, token)
 		})
 	})
 }
 
-// database returns a new database in which the statements have been run.
-func database(t *testing.T, statements string) *sql.DB {
+// mustCreateDB returns a new database in which the statements have been run.
+func mustCreateDB(t *testing.T, statements string) *sql.DB {
 	db, err := sql.Open("sqlite", "file:"+filepath.Join(t.TempDir(), "db")+"?_pragma=synchronous(off)")
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = db.Close() })
-	execute(t, db, statements)
+	mustExec(t, db, statements)
 	return db
 }
 
-func execute(t *testing.T, db *sql.DB, statements string) {
+func mustExec(t *testing.T, db *sql.DB, statements string) {
 	t.Helper()
 	_, err := db.Exec(statements)
 	if err != nil {
@@ -48,8 +48,8 @@ func execute(t *testing.T, db *sql.DB, statements string) {
 	}
 }
 
-// transact calls fence in a transaction, and commits if the check passes.
-func transact(t *testing.T, db *sql.DB, fence fenceFunc, table string, token uint64) error {
+// fenceInTransaction calls fence in a transaction, and commits if the check passes.
+func fenceInTransaction(t *testing.T, db *sql.DB, fence fenceFunc, table string, token uint64) error {
 	tx, err := db.Begin()
 	if err != nil {
 		t.Fatal(err)
@@ -65,7 +65,7 @@ func transact(t *testing.T, db *sql.DB, fence fenceFunc, table string, token uin
 // The fence compares against the highest token in the table, regardless of the number of rows.
 func TestFenceComparesWithEveryRow(t *testing.T) {
 	const large = 1<<53 + 1 // A float64 cannot tell it from the number before it.
-	eachFence(t, func(t *testing.T, fence fenceFunc) {
+	forEachFence(t, func(t *testing.T, fence fenceFunc) {
 		for rows, largest := range map[string]uint64{
 			"(5, 0)":                      5,
 			"(5, NULL)":                   5,
@@ -75,33 +75,33 @@ func TestFenceComparesWithEveryRow(t *testing.T) {
 			"(5, 0), (NULL, NULL)":        5,
 			fmt.Sprintf("(%d, 0)", large): large,
 		} {
-			db := database(t, "CREATE TABLE term (token BIGINT, writes BIGINT); INSERT INTO term VALUES "+rows)
-			expect := func(token uint64, want error) {
+			db := mustCreateDB(t, "CREATE TABLE term (token BIGINT, writes BIGINT); INSERT INTO term VALUES "+rows)
+			assertFenceReturns := func(token uint64, want error) {
 				t.Helper()
-				err := transact(t, db, fence, "term", token)
+				err := fenceInTransaction(t, db, fence, "term", token)
 				if !errors.Is(err, want) {
 					t.Errorf("rows %s, token %d: got %v, want %v", rows, token, err, want)
 				}
 			}
-			expect(largest-1, leader.ErrDeposed)
-			expect(largest, nil)
-			expect(largest, nil)
-			expect(largest+1, nil)
-			execute(t, db, "INSERT INTO term VALUES (0, 0)")
-			expect(largest, leader.ErrDeposed)
-			expect(largest+1, nil)
+			assertFenceReturns(largest-1, leader.ErrDeposed)
+			assertFenceReturns(largest, nil)
+			assertFenceReturns(largest, nil)
+			assertFenceReturns(largest+1, nil)
+			mustExec(t, db, "INSERT INTO term VALUES (0, 0)")
+			assertFenceReturns(largest, leader.ErrDeposed)
+			assertFenceReturns(largest+1, nil)
 		}
 	})
 }
 
-func TestFenceTakesNullForNoToken(t *testing.T) {
-	eachFence(t, func(t *testing.T, fence fenceFunc) {
-		db := database(t, "CREATE TABLE term (token BIGINT, writes BIGINT); INSERT INTO term VALUES (NULL, NULL)")
-		err := transact(t, db, fence, "term", 5)
+func TestFenceTreatsNullAsNoToken(t *testing.T) {
+	forEachFence(t, func(t *testing.T, fence fenceFunc) {
+		db := mustCreateDB(t, "CREATE TABLE term (token BIGINT, writes BIGINT); INSERT INTO term VALUES (NULL, NULL)")
+		err := fenceInTransaction(t, db, fence, "term", 5)
 		if err != nil {
 			t.Errorf("the first leader: %v", err)
 		}
-		err = transact(t, db, fence, "term", 4)
+		err = fenceInTransaction(t, db, fence, "term", 4)
 		if !errors.Is(err, leader.ErrDeposed) {
 			t.Errorf("an earlier leader: %v", err)
 		}
@@ -109,13 +109,13 @@ func TestFenceTakesNullForNoToken(t *testing.T) {
 }
 
 // A misconfigured fence rejects the transaction with an error other than ErrDeposed.
-func TestFenceThatIsNotSetUp(t *testing.T) {
-	eachFence(t, func(t *testing.T, fence fenceFunc) {
-		db := database(t, schema+"; CREATE TABLE bare (token BIGINT, writes BIGINT)")
+func TestMisconfiguredFence(t *testing.T) {
+	forEachFence(t, func(t *testing.T, fence fenceFunc) {
+		db := mustCreateDB(t, schema+"; CREATE TABLE bare (token BIGINT, writes BIGINT)")
 		for _, c := range []struct {
-			table string
-			token uint64
-			says  string
+			table     string
+			token     uint64
+			wantError string
 		}{
 			{"bare", 7, "has no row"},
 			{"none", 7, "no such table"},
@@ -123,21 +123,21 @@ func TestFenceThatIsNotSetUp(t *testing.T) {
 			{"", 7, "invalid table name"},
 			{"fence", 0, "the token is 0"},
 		} {
-			err := transact(t, db, fence, c.table, c.token)
-			if errors.Is(err, leader.ErrDeposed) || !strings.Contains(fmt.Sprint(err), c.says) {
-				t.Errorf("table %q, token %d: got %v, want %q", c.table, c.token, err, c.says)
+			err := fenceInTransaction(t, db, fence, c.table, c.token)
+			if errors.Is(err, leader.ErrDeposed) || !strings.Contains(fmt.Sprint(err), c.wantError) {
+				t.Errorf("table %q, token %d: got %v, want %q", c.table, c.token, err, c.wantError)
 			}
 		}
 	})
 }
 
-func TestSchemaMayBeRunAgain(t *testing.T) {
-	db := database(t, schema)
+func TestSchemaIsIdempotent(t *testing.T) {
+	db := mustCreateDB(t, schema)
 	err := write(t.Context(), db, 5)
 	if err != nil {
 		t.Fatal(err)
 	}
-	execute(t, db, schema)
+	mustExec(t, db, schema)
 	var tokens string
 	err = db.QueryRow("SELECT group_concat(token) FROM fence").Scan(&tokens)
 	if err != nil || tokens != "5" {
@@ -145,14 +145,14 @@ func TestSchemaMayBeRunAgain(t *testing.T) {
 	}
 }
 
-// onSQL is a pgx.Tx for which SQLite stands in for PostgreSQL.
-type onSQL struct {
+// sqlitePgxTx implements the pgx.Tx methods that FencePgx uses, on SQLite instead of PostgreSQL.
+type sqlitePgxTx struct {
 	pgx.Tx
 	tx *sql.Tx
 }
 
-func (o onSQL) Exec(ctx context.Context, query string, _ ...any) (pgconn.CommandTag, error) {
-	res, err := o.tx.ExecContext(ctx, query)
+func (p sqlitePgxTx) Exec(ctx context.Context, query string, _ ...any) (pgconn.CommandTag, error) {
+	res, err := p.tx.ExecContext(ctx, query)
 	if err != nil {
 		return pgconn.CommandTag{}, err
 	}
@@ -160,6 +160,6 @@ func (o onSQL) Exec(ctx context.Context, query string, _ ...any) (pgconn.Command
 	return pgconn.NewCommandTag(fmt.Sprint("UPDATE ", n)), err
 }
 
-func (o onSQL) QueryRow(ctx context.Context, query string, _ ...any) pgx.Row {
-	return o.tx.QueryRowContext(ctx, query)
+func (p sqlitePgxTx) QueryRow(ctx context.Context, query string, _ ...any) pgx.Row {
+	return p.tx.QueryRowContext(ctx, query)
 }

@@ -19,7 +19,9 @@ func main() { stage.Main("", scenario) }
 func scenario(_ context.Context, s *stage.Stage) error {
 	b := &simpleBank{receipts: map[string]receipt{}}
 	server := func(h *stage.Host) http.Handler { return &payments{h.Locker, b} }
-	one, two, other := s.Host(), s.Host(), server(s.Host())
+	one := s.Host()
+	two := s.Host()
+	other := server(s.Host())
 
 	fmt.Println("A: the customer retries on another server while the first request is in progress")
 	b.before = func() { pay(other, "A", 1250, http.StatusServiceUnavailable) }
@@ -27,13 +29,16 @@ func scenario(_ context.Context, s *stage.Stage) error {
 	pay(other, "A", 1250, retryable...)
 
 	fmt.Println("B: the server crashes before the charge")
-	for b.before, b.crashes = one.Disconnect, true; b.before != nil; {
+	b.before = one.Disconnect
+	b.crashes = true
+	for b.before != nil { // Retry until a request reaches Charge, which clears the hook.
 		post(server(one), "B", 1250)
 	}
 	pay(other, "B", 1250, retryable...)
 
 	fmt.Println("C: the server crashes after the charge, and the customer first retries with a different amount")
-	for b.before = two.Disconnect; b.before != nil; {
+	b.before = two.Disconnect
+	for b.before != nil {
 		post(server(two), "C", 1250)
 	}
 	pay(other, "C", 2000, retryable...)

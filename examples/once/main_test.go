@@ -28,9 +28,14 @@ func TestBadRequests(t *testing.T) {
 		r.Method = http.MethodGet
 		p.ServeHTTP(w, r)
 	})
-	for i, code := range []int{post(get, "k", 1).Code, post(p, "", 1).Code, post(p, strings.Repeat("k", 101), 1).Code, post(p, "k", 0).Code} {
+	for name, code := range map[string]int{
+		"GET request":  post(get, "k", 1).Code,
+		"missing key":  post(p, "", 1).Code,
+		"key too long": post(p, strings.Repeat("k", 101), 1).Code,
+		"zero amount":  post(p, "k", 0).Code,
+	} {
 		if code != http.StatusBadRequest {
-			t.Errorf("request %d: %d", i, code)
+			t.Errorf("%s: got status %d, want 400", name, code)
 		}
 	}
 }

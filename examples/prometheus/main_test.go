@@ -19,7 +19,8 @@ func TestMetricsPage(t *testing.T) {
 		defer cancel()
 		for server := observe(ctx, s); ctx.Err() == nil; time.Sleep(50 * time.Millisecond) {
 			page := httptest.NewRecorder()
-			if server.ServeHTTP(page, httptest.NewRequest("GET", "/metrics", nil)); want.Match(page.Body.Bytes()) {
+			server.ServeHTTP(page, httptest.NewRequest("GET", "/metrics", nil))
+			if want.Match(page.Body.Bytes()) {
 				return nil
 			}
 		}

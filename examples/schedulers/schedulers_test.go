@@ -12,6 +12,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 
@@ -36,7 +37,8 @@ var recipes = map[string]func(context.Context, host) error{
 	"elected": func(ctx context.Context, h host) error { return Elected(ctx, h.locker, h.report) },
 	"asynq":   func(ctx context.Context, h host) error { return Asynq(ctx, h.locker, h.name, h) },
 	"once": func(ctx context.Context, h host) (err error) {
-		late := map[string]time.Duration{"1": 15 * time.Second}[h.name] // the first host is long done by then
+		// The second host runs 15 s late, long after the first has finished the job.
+		late := map[string]time.Duration{"1": 15 * time.Second}[h.name]
 		for err == nil {
 			select {
 			case <-time.After(time.Until(time.Now().Truncate(time.Minute).Add(time.Minute + late))):
@@ -54,19 +56,20 @@ var recipes = map[string]func(context.Context, host) error{
 func TestOnceAMinute(t *testing.T) {
 	defer log.SetOutput(log.Writer())
 	for name, recipe := range recipes {
-		var said strings.Builder
-		log.SetOutput(&said)
+		var logs strings.Builder
+		log.SetOutput(&logs)
 		synctest.Test(t, func(t *testing.T) {
 			fleet := redlocktest.New(t, 3, redlocktest.Piped())
 			var hosts sync.WaitGroup
-			for i, lives := range []time.Duration{150 * time.Second, 260 * time.Second} {
+			for i, lifetime := range []time.Duration{150 * time.Second, 260 * time.Second} {
 				locker, err := redlock.New(fleet.Clients())
-				if err != nil || i == 0 && locker.Bootstrap(t.Context()) != nil {
-					t.Fatal("no Locker: ", err)
+				require.NoError(t, err)
+				if i == 0 {
+					require.NoError(t, locker.Bootstrap(t.Context()))
 				}
 				hosts.Go(func() {
 					defer locker.Close()
-					ctx, cancel := context.WithTimeout(t.Context(), lives)
+					ctx, cancel := context.WithTimeout(t.Context(), lifetime)
 					defer cancel()
 					if err := recipe(ctx, host{fleet.Node(0), fmt.Sprint(i), locker}); err != nil {
 						t.Errorf("%s: %v", name, err)
@@ -89,7 +92,7 @@ func TestOnceAMinute(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 				defer cancel()
 				err := recipe(ctx, host{fleet.Node(0), "2", locker})
-				if s := said.String(); err != nil || strings.Count(s, "skipped: ") != 1 || !strings.Contains(s, redlock.ErrNoQuorum.Error()) ||
+				if s := logs.String(); err != nil || strings.Count(s, "skipped: ") != 1 || !strings.Contains(s, redlock.ErrNoQuorum.Error()) ||
 					fleet.Node(0).Client().LLen(t.Context(), queue).Val() != 4 {
 					t.Errorf("%s without a quorum: want no report and one message, got %v and %q", name, err, s)
 				}

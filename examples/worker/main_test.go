@@ -7,52 +7,46 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-func TestWorkerLocksAgainAfterALossAndReleasesAtItsEnd(t *testing.T) {
+func TestWorkerReacquiresLostLockAndReleasesOnShutdown(t *testing.T) {
 	fleet := redlocktest.New(t, 1)
 	operator := fleet.Locker(t, redlock.WithKeyPrefix("lock:"))
 	probes, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	require.NoError(t, err)
 	defer probes.Close()
 	ctx, terminate := context.WithCancel(t.Context())
 	defer terminate()
-	ended := make(chan error, 1)
-	go func() { ended <- run(ctx, fleet.URLs(), probes) }()
+	exited := make(chan error, 1)
+	go func() { exited <- run(ctx, fleet.URLs(), probes) }()
 
 	server := fleet.Clients()[0]
-	awaitHolder := func() {
+	waitForHolder := func() {
 		t.Helper()
 		for server.Exists(ctx, "lock:worker").Val() == 0 {
 			select {
-			case err := <-ended:
-				t.Fatalf("the worker has ended by itself: %v", err)
+			case err := <-exited:
+				t.Fatalf("the worker exited unexpectedly: %v", err)
 			case <-time.After(20 * time.Millisecond):
 			}
 		}
 	}
-	awaitHolder()
-	must(t, server.Del(ctx, "lock:worker").Err())
-	awaitHolder()
+	waitForHolder()
+	require.NoError(t, server.Del(ctx, "lock:worker").Err())
+	waitForHolder()
 
 	response, err := http.Get("http://" + probes.Addr().String() + "/readyz")
-	must(t, err)
+	require.NoError(t, err)
 	defer response.Body.Close()
 	if response.StatusCode != http.StatusOK {
-		t.Errorf("the probe gets %s", response.Status)
+		t.Errorf("/readyz returned %s, want 200", response.Status)
 	}
 
 	terminate()
-	must(t, <-ended)
+	require.NoError(t, <-exited)
 	_, err = operator.TryLock(t.Context(), "worker")
-	must(t, err)
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 }
