@@ -158,7 +158,7 @@ func (r *run) runEvent(event maintenance.Event, deployment *maintenance.Deployme
 	}
 
 	began = time.Now()
-	abortOnError(event.Play(deployment))
+	abortOnError(event.Run(deployment))
 	time.Sleep(r.observationPeriod())
 	// If a client still cannot acquire locks, measure its downtime to the end.
 	for _, client := range clients {

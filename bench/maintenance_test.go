@@ -19,14 +19,14 @@ func TestMaintenanceReportsLossesAndDowntime(t *testing.T) {
 	heldTTLs = [2]time.Duration{3 * time.Second, 3 * time.Second}
 	const stall = 600 * time.Millisecond
 	maintenanceEvents = []maintenance.Event{
-		{Name: "calm", MaxPause: time.Minute, Play: func(*maintenance.Deployment) error { return nil }},
-		{Name: "stall", MaxPause: stall / 2, Play: func(d *maintenance.Deployment) error {
+		{Name: "calm", MaxPause: time.Minute, Run: func(*maintenance.Deployment) error { return nil }},
+		{Name: "stall", MaxPause: stall / 2, Run: func(d *maintenance.Deployment) error {
 			d.Fleet.Node(0).Pause()
 			time.Sleep(stall)
 			d.Fleet.Node(0).Resume()
 			return nil
 		}},
-		{Name: "loss", MaxPause: time.Minute, Play: func(d *maintenance.Deployment) error {
+		{Name: "loss", MaxPause: time.Minute, Run: func(d *maintenance.Deployment) error {
 			client := d.Fleet.Node(0).Client()
 			return client.Del(context.Background(), client.Keys(context.Background(), "bench:*").Val()...).Err()
 		}},

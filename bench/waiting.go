@@ -261,7 +261,7 @@ func measureHandoffs(subjects []subject, d time.Duration, took *load.Sample) (fa
 			return nil, errNotAcquired
 		}
 	}
-	got, err := load.HandOver(ctx, [2]load.Lock{lock(subjects[0]), lock(subjects[1])}, d,
+	got, err := load.Handoff(ctx, [2]load.Lock{lock(subjects[0]), lock(subjects[1])}, d,
 		func() time.Duration { return shortHold + rand.N(longHold-shortHold) })
 	took.Took = append(took.Took, got.Took...)
 	if errors.Is(err, errNotAcquired) {

@@ -96,10 +96,10 @@ func Run(workers int, d time.Duration, operation func(worker int) (time.Duration
 // Lock acquires a lock, and returns the function that releases it.
 type Lock func(ctx context.Context) (unlock func(context.Context) error, err error)
 
-// HandOver passes one lock back and forth between two clients for the duration d, and at least once. It measures the
+// Handoff passes one lock back and forth between two clients for the duration d, and at least once. It measures the
 // handoff latency, from the start of unlock until the waiting client has the lock. hold returns how long to hold the
 // lock each time.
-func HandOver(ctx context.Context, clients [2]Lock, d time.Duration, hold func() time.Duration) (s Sample, err error) {
+func Handoff(ctx context.Context, clients [2]Lock, d time.Duration, hold func() time.Duration) (s Sample, err error) {
 	began := time.Now()
 	unlock, lockErr := clients[0](ctx)
 	for next := 1; cmp.Or(err, lockErr) == nil && (s.Took == nil || time.Since(began) < d); next = 1 - next {

@@ -74,11 +74,11 @@ func TestHandoffLatency(t *testing.T) {
 			}, nil
 		}
 		hold := func() time.Duration { return 5 * ms }
-		s, err := load.HandOver(t.Context(), [2]load.Lock{lock, lock}, 100*ms, hold)
+		s, err := load.Handoff(t.Context(), [2]load.Lock{lock, lock}, 100*ms, hold)
 		if err != nil || len(s.Took) != 10 || s.Quantile(0.5) != 5*ms || s.Quantile(1) != 5*ms || len(free) != 1 {
 			t.Errorf("%v, %v, free %d", s.Took, err, len(free))
 		}
-		s, err = load.HandOver(t.Context(), [2]load.Lock{lock, lock}, time.Hour, hold)
+		s, err = load.Handoff(t.Context(), [2]load.Lock{lock, lock}, time.Hour, hold)
 		if err != errLock || len(s.Took) != 8 || len(free) != 1 {
 			t.Errorf("%v, %v, free %d", s.Took, err, len(free))
 		}

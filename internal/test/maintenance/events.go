@@ -31,8 +31,8 @@ type Event struct {
 	Settings []string
 	// MaxPause is the target for the longest time in which no lock can be acquired, with default options.
 	MaxPause time.Duration
-	// Play performs the operation, and returns when the deployment is healthy again.
-	Play func(*Deployment) error
+	// Run performs the operation, and returns when the deployment is healthy again.
+	Run func(*Deployment) error
 }
 
 // Events returns the events of routine maintenance.
@@ -42,38 +42,38 @@ func Events() []Event {
 			Name:     "one Redis with persistence restarts in 3 s",
 			Topology: Standalone,
 			MaxPause: 15 * time.Second,
-			Play:     func(d *Deployment) error { return Restart(d.Fleet.Node(0)) },
+			Run:      func(d *Deployment) error { return Restart(d.Fleet.Node(0)) },
 		},
 		{
 			Name:     "Sentinel with default settings, planned failover",
 			Topology: Sentinel,
 			MaxPause: 17 * time.Second,
-			Play:     func(d *Deployment) error { return FailOver(d.Group) },
+			Run:      func(d *Deployment) error { return FailOver(d.Group) },
 		},
 		{
 			Name:     "Sentinel with `min-replicas-to-write 1` and no sync delay, planned failover",
 			Topology: Sentinel,
 			Settings: []string{"min-replicas-to-write 1", "repl-diskless-sync-delay 0"},
 			MaxPause: 17 * time.Second,
-			Play:     func(d *Deployment) error { return FailOver(d.Group) },
+			Run:      func(d *Deployment) error { return FailOver(d.Group) },
 		},
 		{
 			Name:     "Sentinel, one of two replicas is away for 20 s",
 			Topology: Sentinel,
 			MaxPause: 2 * time.Second,
-			Play:     func(d *Deployment) error { return StopReplicaTemporarily(d.Group) },
+			Run:      func(d *Deployment) error { return StopReplicaTemporarily(d.Group) },
 		},
 		{
 			Name:     "a cluster's servers restart in turn, 5 s apart",
 			Topology: Cluster,
 			MaxPause: 18 * time.Second,
-			Play:     func(d *Deployment) error { return RestartInTurn(d.Cluster) },
+			Run:      func(d *Deployment) error { return RestartInTurn(d.Cluster) },
 		},
 		{
 			Name:     "a cluster's masters fail over in turn",
 			Topology: Cluster,
 			MaxPause: 15 * time.Second,
-			Play:     func(d *Deployment) error { return FailOverInTurn(d.Cluster) },
+			Run:      func(d *Deployment) error { return FailOverInTurn(d.Cluster) },
 		},
 	}
 }

@@ -52,7 +52,7 @@ func TestPreviousAndCurrentReleaseShareLocks(t *testing.T) {
 			seen.waitForGrantsToBoth(t)
 			time.Sleep(quietPeriod)
 
-			if err := event.Play(deployment); err != nil {
+			if err := event.Run(deployment); err != nil {
 				t.Fatal(err)
 			}
 			time.Sleep(expiryWait)

@@ -38,7 +38,7 @@ func (r *runner) measureContention(ctx context.Context, fleet *privateFleet) err
 	holders := [2]load.Lock{fleet.contender(0, handoffLockName), fleet.contender(1, handoffLockName)}
 	// Each holder keeps the lock long enough for the other one to join the queue.
 	holdTime := func() time.Duration { return 2 * time.Millisecond }
-	sample, err := load.HandOver(ctx, holders, r.flags.RowDuration, holdTime)
+	sample, err := load.Handoff(ctx, holders, r.flags.RowDuration, holdTime)
 	if err := cmp.Or(err, ctx.Err()); err != nil {
 		return err
 	}
