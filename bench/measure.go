@@ -192,7 +192,7 @@ func readMemStats() (m runtime.MemStats) {
 }
 
 // infoCounters extract a node's usage from INFO. "commands" includes the commands that scripts call, whereas "scripts"
-// counts only requests from clients.
+// counts only EVAL and EVALSHA calls.
 var infoCounters = map[string]*regexp.Regexp{
 	"cpu_s":      regexp.MustCompile(`used_cpu_(?:sys|user):([\d.]+)`),
 	"commands":   regexp.MustCompile(`cmdstat_.*:calls=(\d+)`),

@@ -42,6 +42,7 @@ func testMutualExclusionWithRedsync(t *testing.T, fleet *redlocktest.Fleet) {
 	if n.get("acquired") < waiterCount || n.get("twice")+n.get("failed") > 0 {
 		t.Errorf("got %v, want every waiter to acquire the lock without violations or failures", n)
 	}
+	// Killed nodes stay down, so the iterations run with zero, one and two nodes down.
 	for _, dead := range [][]int{nil, {1}, {3}} {
 		for _, i := range dead {
 			fleet.Node(i).Kill()

@@ -35,7 +35,7 @@ type setup struct {
 	wantRemedy string
 	// deniesLibraryKeys is true if the ACL user cannot access the keys that read locks and semaphores need.
 	deniesLibraryKeys bool
-	// churn, if set, makes the server evict keys.
+	// forceEviction, if set, makes the server evict keys.
 	forceEviction func()
 }
 

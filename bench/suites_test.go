@@ -50,8 +50,9 @@ func shortTrial() trial {
 	return short
 }
 
-// A very short run of each suite must fill every cell, including all cells that the documentation shows. The values are
-// only checked for plausibility, because they are imprecise and some calls fail on a busy machine.
+// A very short run of each suite must fill the expected number of cells and, for most suites, all cells that the
+// documentation shows. The values are only checked for plausibility, because they are imprecise and some calls fail on
+// a busy machine.
 func TestSuites(t *testing.T) {
 	redlocktest.RequireServer(t)
 	allCandidates, allTrials := scorecardCandidates, trials

@@ -99,9 +99,9 @@ func largeSemaphoreCost(percentHeld int) func(time.Duration) numbers {
 	}
 }
 
-// rotatePermits acquires held permits, and then keeps replacing the oldest with a new one for the duration d. It
-// returns a node's cost per replacement. A caller that acquired and released the same permit would never have to search
-// for a free one.
+// rotatePermits acquires the number of permits given by held, and then keeps replacing the oldest with a new one for
+// the duration d. It returns a node's cost per replacement. A caller that acquired and released the same permit would
+// never have to search for a free one.
 func (b testbed) rotatePermits(permits, held int, d time.Duration) numbers {
 	name := uniqueName()
 	ctx, cancel := context.WithTimeout(context.Background(), d+drainTimeout)

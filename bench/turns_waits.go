@@ -92,8 +92,8 @@ func longestWait(l layout, waiter request, clients int, looper request) func(tim
 }
 
 // overrun measures by how many round trips calls exceed their Wait, while the first Locker holds the lock that the
-// other three request. The last hung nodes are suspended just before the first call, so no Locker has noticed yet. A
-// call fails if it returns early, or with anything but ErrHeld or ErrNoQuorum.
+// other three request. hung is the number of nodes that are suspended just before the first call, so that no Locker has
+// noticed yet. A call fails if it returns early, or with anything but ErrHeld or ErrNoQuorum.
 func overrun(waiter, holder request, hung int) func(time.Duration) numbers {
 	return func(duration time.Duration) numbers {
 		return equidistant.run(func(b testbed) numbers {

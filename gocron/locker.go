@@ -83,18 +83,18 @@ func (l *Locker) Lock(ctx context.Context, name string) (gocron.Lock, error) {
 		return nil, err
 	}
 	defer func() { _ = started.Unlock(context.WithoutCancel(ctx)) }()
-	k, err := l.acquire(ctx, name, 0)
+	lock, err := l.acquire(ctx, name, 0)
 	if err != nil { // For example, the previous run is still in progress.
 		started.SetMinHold(0) // A run that was skipped must not delay the next.
 		return nil, err
 	}
-	return k, nil
+	return lock, nil
 }
 
 // acquire tries to acquire a lock with the given MinHold, retrying until the outcome is final or the time limit is
 // reached.
 func (l *Locker) acquire(ctx context.Context, name string, minHold time.Duration) (*redlock.Lock, error) {
 	// A host that was still retrying after the hold had expired would repeat the run.
-	patience := min(l.hold, l.locks.MaxTTL()) / 2
-	return retry(ctx, patience, func() outcome { return attempt(ctx, l.locks, name, minHold, l.longestQuarantine) })
+	timeLimit := min(l.hold, l.locks.MaxTTL()) / 2
+	return retry(ctx, timeLimit, func() outcome { return attempt(ctx, l.locks, name, minHold, l.longestQuarantine) })
 }

@@ -41,13 +41,13 @@ func attempt(ctx context.Context, locks *redlock.Locker, name string, hold, long
 	return outcome{lock: lock, err: err, final: !errors.Is(err, redlock.ErrNoQuorum)}
 }
 
-// retry calls try until the outcome is final or patience has elapsed. gocron requests the lock only once per run, so
+// retry calls try until the outcome is final or timeLimit has elapsed. gocron requests the lock only once per run, so
 // without retries, a brief outage or a split vote that TryLock could not resolve would make every host skip the run.
-func retry(ctx context.Context, patience time.Duration, try func() outcome) (*redlock.Lock, error) {
+func retry(ctx context.Context, timeLimit time.Duration, try func() outcome) (*redlock.Lock, error) {
 	began := time.Now()
 	for {
 		last := try()
-		if last.final || time.Since(began) >= patience {
+		if last.final || time.Since(began) >= timeLimit {
 			return last.lock, last.err
 		}
 		select {
@@ -58,15 +58,15 @@ func retry(ctx context.Context, patience time.Duration, try func() outcome) (*re
 	}
 }
 
-// checkConfig detects an invalid name or configuration at startup, because gocron does not report such errors by default.
-// It inspects name, and briefly acquires "<name>/prepare".
+// checkConfig detects an invalid name or configuration at startup, because gocron does not report such errors by
+// default. It inspects name, and briefly acquires "<name>/prepare".
 func checkConfig(locks *redlock.Locker, name string) error {
 	ctx := context.Background()
 	_, err := locks.Inspect(ctx, name)
 	if err == nil || isTransient(err) {
-		var k *redlock.Lock
-		if k, err = locks.TryLock(ctx, name+"/prepare"); err == nil {
-			_ = k.Unlock(ctx)
+		var lock *redlock.Lock
+		if lock, err = locks.TryLock(ctx, name+"/prepare"); err == nil {
+			_ = lock.Unlock(ctx)
 		}
 	}
 	if isTransient(err) {
@@ -75,8 +75,8 @@ func checkConfig(locks *redlock.Locker, name string) error {
 	return err
 }
 
-// isTransient reports whether err may be transient. Checking for redlock.ErrConfig instead would be wrong, because err also
-// matches it when only a single node is misconfigured.
+// isTransient reports whether err may be transient. Checking for redlock.ErrConfig instead would be wrong, because
+// err also matches it when only a single node is misconfigured.
 func isTransient(err error) bool {
 	return errors.Is(err, redlock.ErrHeld) || errors.Is(err, redlock.ErrNoQuorum)
 }

@@ -120,7 +120,7 @@ func TestEverySubsetOfUnavailableNodes(t *testing.T) {
 	})
 }
 
-// One ErrConfig lists every invalid name and option exactly once, and nothing is written to the nodes.
+// One ErrConfig lists every invalid name and option exactly once, and no lock key is left on the nodes.
 func TestInvalidNamesAndOptions(t *testing.T) {
 	runWithTwoSites(t, func(t *fixture, a, b site) {
 		requireConfigErrors := func(set *multilock.Set, opts []redlock.LockOption, wantTexts ...string) {

@@ -81,14 +81,14 @@ func (m *meters) count(ctx context.Context, e redlock.Event, labels []attribute.
 	with := func(more ...attribute.KeyValue) metric.MeasurementOption {
 		return metric.WithAttributes(append(more, labels...)...)
 	}
-	took := func(h metric.Float64Histogram, d time.Duration) {
+	recordDuration := func(h metric.Float64Histogram, d time.Duration) {
 		if e.Err != nil {
 			h.Record(ctx, d.Seconds(), with(errorKey.String(errorType(e.Err))))
 			return
 		}
 		h.Record(ctx, d.Seconds(), with())
 	}
-	over := func(how string) {
+	recordLockEnd := func(how string) {
 		m.holding.Add(ctx, -1, with())
 		m.held.Record(ctx, e.Held.Seconds(), with(endKey.String(how)))
 	}
@@ -100,7 +100,7 @@ func (m *meters) count(ctx context.Context, e redlock.Event, labels []attribute.
 		}
 	case redlock.AcquireEnded:
 		m.acquiring.Add(ctx, -1, with())
-		took(m.acquire, e.Duration)
+		recordDuration(m.acquire, e.Duration)
 		if e.Err == nil {
 			m.holding.Add(ctx, 1, with())
 		}
@@ -108,23 +108,23 @@ func (m *meters) count(ctx context.Context, e redlock.Event, labels []attribute.
 		m.waiting.Add(ctx, 1, with())
 	case redlock.WaitEnded:
 		m.waiting.Add(ctx, -1, with())
-		took(m.wait, e.Duration)
+		recordDuration(m.wait, e.Duration)
 	case redlock.TokenWrittenBack:
 		m.writtenBack.Add(ctx, 1, with())
 	case redlock.RenewEnded:
-		took(m.renew, e.Duration)
+		recordDuration(m.renew, e.Duration)
 	case redlock.LockForgotten:
 		m.forgotten.Add(ctx, 1, with())
 	case redlock.LockLost:
 		m.lost.Add(ctx, 1, with())
-		over("lost")
+		recordLockEnd("lost")
 	case redlock.LockDetached:
-		over("detached")
+		recordLockEnd("detached")
 	case redlock.ReleaseEnded:
 		if !releasedByClose(e) { // A release by Close has no Unlock call to measure.
-			took(m.release, e.Duration)
+			recordDuration(m.release, e.Duration)
 		}
-		over("released")
+		recordLockEnd("released")
 	}
 }
 

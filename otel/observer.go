@@ -96,7 +96,7 @@ type record struct {
 	acquire, wait trace.Span      // wait is nil until the call starts waiting
 	caller        context.Context // has the span and the baggage of the call, but no reference to its ctx
 	acquired      bool
-	over          bool // the call failed or the lock is no longer held; a loss can precede AcquireEnded
+	ended         bool // the call failed or the lock is no longer held; a loss can precede AcquireEnded
 }
 
 // Observer returns a function to pass to [redlock.WithObserver]. Multiple Lockers can share the same function.

@@ -64,11 +64,11 @@ func (o *observer) record(e redlock.Event) *record {
 	switch e.Kind {
 	case redlock.AcquireEnded:
 		r.acquired = e.Err == nil
-		r.over = r.over || e.Err != nil
+		r.ended = r.ended || e.Err != nil
 	case redlock.LockLost, redlock.LockDetached, redlock.ReleaseEnded:
-		r.over = true
+		r.ended = true
 	}
-	if r.over && (r.acquired || e.Kind == redlock.AcquireEnded) {
+	if r.ended && (r.acquired || e.Kind == redlock.AcquireEnded) {
 		delete(o.known, e.ID)
 	}
 	return r

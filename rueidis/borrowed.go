@@ -63,7 +63,7 @@ func borrow(c rueidis.Client, number int) borrowed {
 func (b borrowed) Target() node.Target { return b.target }
 func (b borrowed) Closed() bool        { return false } // The client does not expose this; its next connection fails.
 func (b borrowed) Close()              {}
-func (b borrowed) Connect() node.Conn  { return &borrowedConn{lender: b} }
+func (b borrowed) Connect() node.Conn  { return &borrowedConn{owner: b} }
 
 // CarriesReceipts makes the node verify that each reply belongs to its request.
 func (borrowed) CarriesReceipts() {}
@@ -71,7 +71,7 @@ func (borrowed) CarriesReceipts() {}
 // borrowedConn is a dedicated connection. It does not implement node.DuplexConn: without access to the socket, it
 // cannot tell when a pipeline has entered the client library's queue and can no longer be overtaken.
 type borrowedConn struct {
-	lender borrowed
+	owner  borrowed
 	client rueidis.CoreClient // nil until it is used
 }
 
@@ -79,7 +79,7 @@ func (c *borrowedConn) Do(ctx context.Context, commands [][]any, results []node.
 	ctx, cancel := withActiveDeadline(ctx)
 	defer cancel()
 	if c.client == nil {
-		made, err := c.lender.dedicate(ctx)
+		made, err := c.owner.dedicate(ctx)
 		if err != nil {
 			return err
 		}
@@ -117,7 +117,7 @@ func (b borrowed) dedicate(ctx context.Context) (rueidis.CoreClient, error) {
 	}
 }
 
-func (b borrowed) Subscribe(ctx context.Context, channel string, silent time.Duration, up func(), hear func(string)) error {
+func (b borrowed) Subscribe(ctx context.Context, channel string, silenceLimit time.Duration, up func(), onMessage func(string)) error {
 	c, err := b.dedicate(ctx)
 	if err != nil {
 		return err
@@ -127,15 +127,15 @@ func (b borrowed) Subscribe(ctx context.Context, channel string, silent time.Dur
 	defer end()
 	go func() { // Check liveness by subscribing again, which always gets a reply and needs no extra permission.
 		defer end()
-		for tick, answers := time.Tick(silent), true; answers; {
+		for tick, answers := time.Tick(silenceLimit), true; answers; {
 			select {
 			case <-tick:
 			case <-ctx.Done():
 			}
-			asking, cancel := context.WithTimeout(ctx, silent)
+			asking, cancel := context.WithTimeout(ctx, silenceLimit)
 			answers = c.Do(asking, c.B().Subscribe().Channel(channel).Build()).Error() == nil
 			cancel()
 		}
 	}()
-	return receive(ctx, c, channel, sync.OnceFunc(up), hear)
+	return receive(ctx, c, channel, sync.OnceFunc(up), onMessage)
 }

@@ -121,11 +121,11 @@ func wordToText(word any) string {
 	return fmt.Sprint(word)
 }
 
-func (c *client) Subscribe(ctx context.Context, channel string, silent time.Duration, up func(), hear func(string)) error {
+func (c *client) Subscribe(ctx context.Context, channel string, silenceLimit time.Duration, up func(), onMessage func(string)) error {
 	if err := c.checkUsable(); err != nil {
 		return err
 	}
-	s := c.startSetup(silent, true)
+	s := c.startSetup(silenceLimit, true)
 	defer s.discard()
 	select {
 	case <-s.finished:
@@ -137,10 +137,10 @@ func (c *client) Subscribe(ctx context.Context, channel string, silent time.Dura
 	}
 	stopWatching := context.AfterFunc(ctx, s.cancel) // Receive makes the second connection.
 	defer stopWatching()
-	return receive(ctx, s.client, channel, up, hear)
+	return receive(ctx, s.client, channel, up, onMessage)
 }
 
-func receive(ctx context.Context, c rueidis.CoreClient, channel string, up func(), hear func(string)) error {
+func receive(ctx context.Context, c rueidis.CoreClient, channel string, up func(), onMessage func(string)) error {
 	ctx = rueidis.WithOnSubscriptionHook(ctx, func(rueidis.PubSubSubscription) { up() })
-	return c.Receive(ctx, c.B().Subscribe().Channel(channel).Build(), func(m rueidis.PubSubMessage) { hear(m.Message) })
+	return c.Receive(ctx, c.B().Subscribe().Channel(channel).Build(), func(m rueidis.PubSubMessage) { onMessage(m.Message) })
 }

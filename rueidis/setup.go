@@ -125,12 +125,12 @@ func (s *setup) isInSlowStep() bool { return s.dialing.Load() > 0 || s.askingPro
 func (s *setup) dial(_ context.Context, addr string, d *net.Dialer, t *tls.Config) (net.Conn, error) {
 	c := s.owner
 	isSentinel := d.Deadline.Equal(sentinelDialMark)
-	programTimeout := c.option.Dialer.Timeout
+	appTimeout := c.option.Dialer.Timeout
 	if isSentinel {
 		if index := slices.Index(c.option.InitAddress, addr); index >= 0 {
 			s.lastSentinel.Store(int32(index))
 		}
-		programTimeout = c.option.Sentinel.Dialer.Timeout
+		appTimeout = c.option.Sentinel.Dialer.Timeout
 		s.slowSearchForMaster()
 	} else if s.isFinished() && s.dialsLeft.Add(-1) < 0 {
 		s.stopSearchForMaster()
@@ -141,12 +141,12 @@ func (s *setup) dial(_ context.Context, addr string, d *net.Dialer, t *tls.Confi
 	}
 
 	// The timeout of d comes from the request, which a late setup outlasts, so use the application's if it is longer.
-	patientDialer := *d
-	patientDialer.Timeout = max(d.Timeout, cmp.Or(programTimeout, rueidis.DefaultDialTimeout))
-	ctx, cancel := context.WithTimeout(s.ctx, patientDialer.Timeout)
+	dialer := *d
+	dialer.Timeout = max(d.Timeout, cmp.Or(appTimeout, rueidis.DefaultDialTimeout))
+	ctx, cancel := context.WithTimeout(s.ctx, dialer.Timeout)
 	defer cancel()
 	s.dialing.Add(1)
-	conn, err := c.dialAsLibrary(ctx, addr, &patientDialer, t)
+	conn, err := c.dialAsLibrary(ctx, addr, &dialer, t)
 	s.dialing.Add(-1)
 	if err != nil {
 		return nil, err

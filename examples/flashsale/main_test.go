@@ -37,7 +37,8 @@ func TestStaleSeller(t *testing.T) {
 	}
 }
 
-// Another voucher's row with a lower token must not allow a stale seller to write.
+// Another voucher's row with a lower token must not allow a stale seller to write. Voucher 1 already has
+// newerToken, and voucher 2 has the token 0.
 func TestStaleSellerWithAnotherVoucherRow(t *testing.T) {
 	err := stage.Run(schema+"; INSERT INTO voucher VALUES (1, 2, 8), (2, 2, 0)", func(ctx context.Context, s *stage.Stage) error {
 		stale := &seller{db: s.DB, approve: func(context.Context, int) error { return errors.New("the read was not rejected") }}
