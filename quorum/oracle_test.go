@@ -22,8 +22,9 @@ var (
 	answers = []quorum.Vote{quorum.Granted, quorum.Refused, quorum.Unknown}
 )
 
-// TestEveryRound runs every vote in every order against the oracle of the chaos suite, and checks that
-// every outcome occurs. It runs up to four nodes, and the suite itself runs five.
+// TestEveryRound runs every vote in every order against the oracle of the chaos suite, and checks that every outcome
+// occurs. It runs up to four nodes, and the suite itself runs five. For n nodes, rounds multiplies the two settings of
+// Round.Certain, the vote sequences, the n+1 cases for expiry and the n+2 cases for abandoning the attempt.
 func TestEveryRound(t *testing.T) {
 	rounds := 0
 	for n, orders := 1, 1; n <= 4; n++ {

@@ -112,6 +112,8 @@ func finishUnderLoad(l *Limiter, now time.Time, broadcasts int, latency time.Dur
 	return now
 }
 
+// Replies that take a second drive the limit down to minLimit, and instant replies raise it to maxLimit. One broadcast
+// stays in flight, so the free capacity is one below the limit.
 func TestLimitStaysWithinItsBounds(t *testing.T) {
 	l := newLimiterWithInFlight(1)
 	now := finishUnderLoad(l, time.Unix(1, 0), 10, time.Second)

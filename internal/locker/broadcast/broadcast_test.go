@@ -41,6 +41,8 @@ func newGroupWithSlowLastNode() *broadcast.Group {
 	}
 }
 
+// A slow node may skip a key listing (Scan) that the other nodes have answered. A Survey reads the state of each
+// individual node, so it needs every reply.
 func TestSlowNodeMayDropAScanButNotASurvey(t *testing.T) {
 	wantVotes := map[protocol.Op]quorum.Vote{protocol.OpScan: quorum.Unknown, protocol.OpSurvey: quorum.Granted}
 	for op, want := range wantVotes {

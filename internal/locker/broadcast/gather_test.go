@@ -99,6 +99,7 @@ func pageAfter(req node.Request) node.Reply {
 	return reply
 }
 
+// The node returns the keys a, ab and abb on successive pages.
 func TestGatherPagesJoinsAllPages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		group := groupOf(1, func(_ int, req node.Request, done func(node.Reply)) {

@@ -37,6 +37,8 @@ func TestBroadcastSignals(t *testing.T) {
 	}
 }
 
+// The same split vote fails an acquire as Held. For an existing lock, Held would mean that it is lost, so the outcome
+// is only NoQuorum.
 func TestOnlyAMajorityOfRefusalsLosesAnExistingLock(t *testing.T) {
 	split := replies{granted, refused, silent}
 	require.Equal(t, "acquire", recordReplies(newBroadcast(node.Acquire, 3), split).Outcome, quorum.Held)

@@ -62,6 +62,7 @@ func TestSplitIntoBundles(t *testing.T) {
 	}
 }
 
+// Patience is how long a request may wait for a stalled node. Here it is a third of the 6 s TTL.
 func TestCombinedExtensionHasThePatienceOfItsShortestTTL(t *testing.T) {
 	bids := extensions(9*time.Second, 6*time.Second, 8*time.Second)
 	combined := newCombinedExtension(bids[0].Claims[0].registry.group, bids, false)

@@ -23,6 +23,10 @@ import (
 //
 // assertSent lists the new requests of each node, with "|" between nodes and "-" for none.
 
+// A successful acquire must be confirmed within its TTL or the 10 s quarantine, whichever is shorter, less the drift
+// allowance of 1% plus 2 ms.
+//
+// Replies: G = granted.
 func TestWonBidIsUsableWithinItsValidityAndTheQuarantine(t *testing.T) {
 	const drift = 102 * time.Millisecond
 	for ttl, usableFor := range map[time.Duration]time.Duration{time.Second: 988 * time.Millisecond, longTTL: shortTTL - drift} {
@@ -38,6 +42,8 @@ func TestWonBidIsUsableWithinItsValidityAndTheQuarantine(t *testing.T) {
 }
 
 // A node that times out or rejects the password is unusable. A node that denies only this request is not.
+//
+// Replies, one per node: G = granted, R = refused, S = timed out, P = permission denied, W = wrong password.
 func TestOutageRequiresAMajorityOfUnusableNodes(t *testing.T) {
 	for replies, want := range map[string]bool{"SSG": true, "WWG": true, "PPS": false, "RGS": false} {
 		runWithNodes(t, replies, 3, func(f *fixture) {
@@ -67,6 +73,9 @@ func TestMultiLockRefusalNamesEachHeldLockOnce(t *testing.T) {
 
 // Three nodes grant with different tokens, so Confirm writes the highest one back with a fence request. It skips the
 // node that refused. It also skips node 0, which has the token, unless a node timeout has passed.
+//
+// Replies, one per node: G = granted, R = refused, S = timed out, "." = no reply yet. Sent requests are listed as
+// "node 0 | node 1 | ...", with "-" for none.
 func TestWriteBackAsksOnlyNodesThatMayNeedTheToken(t *testing.T) {
 	const nodeTimeout = 250 * time.Millisecond
 	for after, want := range map[time.Duration]string{

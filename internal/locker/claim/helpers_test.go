@@ -144,9 +144,9 @@ func refuseToDial(context.Context, string, string) (net.Conn, error) {
 	return nil, errors.New("no server")
 }
 
-// useOwnedNodesOf makes the Registry treat the nodes as if the Locker had created them from client, rather than
-// received them from the application. Requests still go to the manual nodes.
-func (f *fixture) useOwnedNodesOf(client redis.UniversalClient) {
+// useLockerCreatedNodesOf makes the Registry treat the nodes as if the Locker had created them from client, rather
+// than received them from the application. Requests still go to the manual nodes.
+func (f *fixture) useLockerCreatedNodesOf(client redis.UniversalClient) {
 	f.Cleanup(func() { _ = client.Close() })
 	rules := node.Rules{MaxTTL: shortTTL, N: len(f.nodes), BestEffort: f.group.Settings.BestEffort}
 	for range f.nodes {
@@ -156,8 +156,8 @@ func (f *fixture) useOwnedNodesOf(client redis.UniversalClient) {
 	}
 }
 
-func (f *fixture) useOwnedNodes() {
-	f.useOwnedNodesOf(redis.NewClient(&redis.Options{Addr: "127.0.0.1:1", Dialer: refuseToDial}))
+func (f *fixture) useLockerCreatedNodes() {
+	f.useLockerCreatedNodesOf(redis.NewClient(&redis.Options{Addr: "127.0.0.1:1", Dialer: refuseToDial}))
 }
 
 // answer replies to the oldest request of each node (see replyByLetter), and waits until all goroutines are idle.
@@ -193,6 +193,11 @@ func (f *fixture) hold(ttl time.Duration, letters string) *claim.Claim {
 	c := f.attempt(ttl, letters)
 	c.BecomeLockLocked()
 	return c
+}
+
+// holdOnAllNodes returns a held lock that every node has granted.
+func (f *fixture) holdOnAllNodes(ttl time.Duration) *claim.Claim {
+	return f.hold(ttl, strings.Repeat("G", len(f.nodes)))
 }
 
 // takeSent describes the requests since its last call. Bars separate the nodes, and a dash stands for no request.

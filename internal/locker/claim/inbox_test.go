@@ -33,6 +33,8 @@ func (f *fixture) publish(i int, kind node.MessageKind, key string, c *claim.Cla
 
 // The claim is for the key x. If no claim consumes a message, the Locker must pass the announced lock on with a release
 // or a poll. Otherwise the lock would stay unused.
+//
+// Sent requests are listed as "node 0 | node 1 | ...", with "-" for none.
 func TestClaimConsumesOnlyMessagesAboutItsOwnKey(t *testing.T) {
 	keep := func(*claim.Claim) {}
 	release := func(c *claim.Claim) { c.Release(nil) }
@@ -98,9 +100,10 @@ func TestNextWaiterIsTheOneThatMostNodesName(t *testing.T) {
 	}
 }
 
+// Sent requests are listed as "node 0 | node 1 | ...", with "-" for none.
 func TestHolderLearnsWhenAForceUnlockLeavesNoMajority(t *testing.T) {
 	listen := func(f *fixture) (*claim.Claim, *lossCounter) {
-		c := f.hold(shortTTL, "GGGG")
+		c := f.holdOnAllNodes(shortTTL)
 		holder := new(lossCounter)
 		c.ListenLocked(holder)
 		return c, holder

@@ -20,6 +20,9 @@ import (
 //	Q  in quarantine
 //	P  permission denied
 
+// A lock with longTTL is copied back to nodes that lost their data.
+//
+// Replies, one per node: G = granted, R = refused, E = refused after data loss, S = timed out, "." = no reply yet.
 func TestOutcomeOfARelease(t *testing.T) {
 	for title, row := range map[string]struct {
 		ttl time.Duration
@@ -53,6 +56,8 @@ func TestOutcomeOfARelease(t *testing.T) {
 }
 
 // ofOld and ofNew are the replies to the releases of the writer's value and of the new reader's value.
+//
+// Replies, one per node: G = granted, R = refused, S = timed out, "." = no reply yet.
 func TestReleaseDuringADowngradeCountsEitherValue(t *testing.T) {
 	for title, row := range map[string]struct {
 		ofOld, ofNew string
@@ -65,7 +70,7 @@ func TestReleaseDuringADowngradeCountsEitherValue(t *testing.T) {
 		"the new one may be left":  {"GRR", "RSS", errs.ErrNoQuorum},
 	} {
 		runWithNodes(t, title, 3, func(f *fixture) {
-			writer := f.hold(shortTTL, "GGG")
+			writer := f.holdOnAllNodes(shortTTL)
 			downgrade := writer.NewDowngradeLocked(shortTTL, time.Now())
 			downgrade.SendDowngrade()
 			f.answer("SSS")
@@ -84,9 +89,11 @@ func TestReleaseDuringADowngradeCountsEitherValue(t *testing.T) {
 
 // Releasing a lock before its MinHold has elapsed leaves placeholder keys. If the lock turns out to be lost, they must
 // be deleted before the release returns.
+//
+// Replies, one per node: G = granted, R = refused, "." = no reply yet.
 func TestClaimWithAMinHoldIsGoneOnlyAfterItsPlaceholdersAreSettled(t *testing.T) {
 	runWithNodes(t, "lost", 3, func(f *fixture) {
-		c := f.hold(shortTTL, "GGG")
+		c := f.holdOnAllNodes(shortTTL)
 		minHold := claim.NewMinHoldLocked(time.Minute, c)
 		c.Release(nil)
 		go minHold.Settle()
@@ -99,7 +106,7 @@ func TestClaimWithAMinHoldIsGoneOnlyAfterItsPlaceholdersAreSettled(t *testing.T)
 		require.Equal(f, "returned, tracked and gone afterwards", state(), "1 0 true")
 	})
 	runWithNodes(t, "kept", 3, func(f *fixture) {
-		c := f.hold(shortTTL, "GGG")
+		c := f.holdOnAllNodes(shortTTL)
 		minHold := claim.NewMinHoldLocked(time.Second, c)
 		c.Release(nil)
 		go minHold.Settle()
@@ -113,6 +120,8 @@ func TestClaimWithAMinHoldIsGoneOnlyAfterItsPlaceholdersAreSettled(t *testing.T)
 
 // A MinHold above the MaxTTL must be added to the nodes' lists of long locks. listing holds the replies to that
 // request.
+//
+// Replies, one per node: G = granted, R = refused, S = timed out, Q = quarantined, P = permission denied.
 func TestReleaseWaitsForTheListingOfALongMinHold(t *testing.T) {
 	for title, row := range map[string]struct {
 		release, listing string
@@ -126,7 +135,7 @@ func TestReleaseWaitsForTheListingOfALongMinHold(t *testing.T) {
 		"the only node does not answer":    {"G", "S", nil},
 	} {
 		runWithNodes(t, title, len(row.release), func(f *fixture) {
-			c := f.hold(shortTTL, strings.Repeat("G", len(row.release)))
+			c := f.holdOnAllNodes(shortTTL)
 			minHold := claim.NewMinHoldLocked(longTTL, c)
 			c.Release(nil)
 			go minHold.Settle()

@@ -47,6 +47,9 @@ func (f *fixture) startRepeatingOwed(ctx context.Context) <-chan error {
 
 // A release is owed if a shutdown would have to repeat or report it. want lists the error of each node, with a dash for
 // none, and is empty if nothing is owed.
+//
+// Replies, one per node: G = granted, R = refused, S = timed out, D = down, P = permission denied, W = wrong password,
+// "." = no reply yet.
 func TestReleaseIsOwedUntilAMajorityIsWithoutTheValue(t *testing.T) {
 	for title, row := range map[string]struct {
 		ttl                    time.Duration
@@ -80,9 +83,10 @@ func TestReleaseIsOwedUntilAMajorityIsWithoutTheValue(t *testing.T) {
 	})
 }
 
+// Replies, one per node: G = granted, S = timed out, "." = no reply yet.
 func TestOwedReleaseIsCleared(t *testing.T) {
 	runWithNodes(t, "by late confirmations, which a later failure does not undo", 3, func(f *fixture) {
-		c := f.hold(shortTTL, "GGG")
+		c := f.holdOnAllNodes(shortTTL)
 		c.Release(nil)
 		f.answer("SS.")
 		f.RecordLateRelease(1, "another value")
@@ -93,12 +97,12 @@ func TestOwedReleaseIsCleared(t *testing.T) {
 		require.Equal(f, "owed", len(f.Owed()), 0)
 	})
 	runWithNodes(t, "by the first replies of the other nodes", 3, func(f *fixture) {
-		f.hold(shortTTL, "GGG").Release(nil)
+		f.holdOnAllNodes(shortTTL).Release(nil)
 		f.answer("SGG")
 		require.Equal(f, "owed", len(f.Owed()), 0)
 	})
 	runWithNodes(t, "when the longest extension expires", 1, func(f *fixture) {
-		c := f.hold(shortTTL, "G")
+		c := f.holdOnAllNodes(shortTTL)
 		c.NewExtensionLocked(shortTTL, longTTL, false, time.Now())
 		c.Release(nil)
 		f.answer("S")
@@ -109,9 +113,11 @@ func TestOwedReleaseIsCleared(t *testing.T) {
 	})
 }
 
+// Replies, one per node: G = granted, S = timed out, D = down, "." = no reply yet. Sent requests are listed as
+// "node 0 | node 1 | ...", with "-" for none.
 func TestRepeatReleasesRetriesOnlyFailedNodes(t *testing.T) {
 	runWithNodes(t, "it waits for their replies or for cancellation", 5, func(f *fixture) {
-		f.hold(shortTTL, "GGGGG").Release(nil)
+		f.holdOnAllNodes(shortTTL).Release(nil)
 		f.answer("SGSS.")
 		done := f.startRepeatingOwed(f.Context())
 		f.assertSent("release | - | release | release | -")
@@ -129,8 +135,8 @@ func TestRepeatReleasesRetriesOnlyFailedNodes(t *testing.T) {
 		require.Equal(f, "unreleased", f.describeUnreleased(), "")
 	})
 	runWithNodes(t, "abandoned requests count as failed", 3, func(f *fixture) {
-		f.hold(shortTTL, "GGG")
-		f.hold(shortTTL, "GGG").Release(nil)
+		f.holdOnAllNodes(shortTTL)
+		f.holdOnAllNodes(shortTTL).Release(nil)
 		f.answer("G..")
 		f.FailUnansweredReleases()
 		ctx, cancel := context.WithCancel(f.Context())
@@ -140,6 +146,7 @@ func TestRepeatReleasesRetriesOnlyFailedNodes(t *testing.T) {
 	})
 }
 
+// Replies: G = granted, S = timed out.
 func TestRepeatedReleaseKeepsOnlyTheRemainingMinHold(t *testing.T) {
 	for title, row := range map[string]struct {
 		after       time.Duration
@@ -151,7 +158,7 @@ func TestRepeatedReleaseKeepsOnlyTheRemainingMinHold(t *testing.T) {
 		"after the MinHold is withdrawn": {2 * time.Second, true, "release"},
 	} {
 		runWithNodes(t, title, 1, func(f *fixture) {
-			c := f.hold(shortTTL, "G")
+			c := f.holdOnAllNodes(shortTTL)
 			minHold := claim.NewMinHoldLocked(5*time.Second, c)
 			c.Release(nil)
 			f.answer("S")

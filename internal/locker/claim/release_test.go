@@ -26,6 +26,10 @@ import (
 // assertSent lists the new requests of each node, with "|" between nodes and "-" for none.
 // A duration is the TTL in the request. It is omitted for a release with shortTTL.
 
+// A long value has a TTL above the MaxTTL, so it is copied to nodes that restart.
+//
+// Replies, one per node: G = granted, R = refused, A = refused after a resend, S = timed out, D = down, "." = no reply
+// yet. Sent requests are listed as "node 0 | node 1 | ...", with "-" for none.
 func TestReleaseGoesWhereTheValueMayBe(t *testing.T) {
 	for title, row := range map[string]struct {
 		ttl           time.Duration
@@ -43,7 +47,7 @@ func TestReleaseGoesWhereTheValueMayBe(t *testing.T) {
 		})
 	}
 	runWithNodes(t, "the refusal of a second round of a Downgrade does not rule out the first", 1, func(f *fixture) {
-		first := f.hold(shortTTL, "G").NewDowngradeLocked(shortTTL, time.Now())
+		first := f.holdOnAllNodes(shortTTL).NewDowngradeLocked(shortTTL, time.Now())
 		first.SendDowngrade()
 		f.answer("S")
 		first.NextDowngradeRoundLocked(shortTTL/2, time.Now()).SendDowngrade()
@@ -70,7 +74,7 @@ func TestValueStaysLongWhenTheMaxTTLChanges(t *testing.T) {
 		"always short":               {shortTTL, shortTTL, longTTL, false},
 	} {
 		runWithNodes(t, title, 1, func(f *fixture) {
-			c := f.hold(row.ttl, "G")
+			c := f.holdOnAllNodes(row.ttl)
 			c.NewExtensionLocked(row.ttl, row.extension, false, time.Now())
 			setMaxTTL(f, row.newMaxTTL)
 			require.Equal(f, "may be listed", c.MayBeListedLocked(), row.want)
@@ -78,18 +82,19 @@ func TestValueStaysLongWhenTheMaxTTLChanges(t *testing.T) {
 	}
 	runWithNodes(t, "nothing is long without the guard", 1, func(f *fixture) {
 		f.group.Settings.RestartGuard = false
-		require.Equal(f, "may be listed", f.hold(longTTL, "G").MayBeListedLocked(), false)
+		require.Equal(f, "may be listed", f.holdOnAllNodes(longTTL).MayBeListedLocked(), false)
 	})
 	runWithNodes(t, "application-supplied nodes may have a lower MaxTTL than the Locker", 1, func(f *fixture) {
 		f.group.Settings.MaxTTL = longTTL
 		f.group.Settings.MinQuarantine = time.Second
-		c := f.hold(shortTTL, "G")
+		c := f.holdOnAllNodes(shortTTL)
 		require.Equal(f, "short TTL", c.ShortTTL(), time.Second)
-		f.useOwnedNodes()
-		require.Equal(f, "short TTL on own nodes", c.ShortTTL(), 10*time.Second)
+		f.useLockerCreatedNodes()
+		require.Equal(f, "short TTL on Locker-created nodes", c.ShortTTL(), 10*time.Second)
 	})
 }
 
+// Replies: D = down.
 func TestOnlyAFailedResumePutsTheOldValueBack(t *testing.T) {
 	for title, row := range map[string]struct {
 		prepare func(*claim.Claim)
@@ -109,6 +114,8 @@ func TestOnlyAFailedResumePutsTheOldValueBack(t *testing.T) {
 	}
 }
 
+// Replies, one per node: G = granted, R = refused, S = timed out, "." = no reply yet. Sent requests are listed as
+// "node 0 | node 1 | ...", with "-" for none.
 func TestReleaseIsRepeatedAfterALateGrant(t *testing.T) {
 	runWithNodes(t, "a handoff is not given out twice", 3, func(f *fixture) {
 		f.hold(longTTL, "GG.").Release(&claim.Successor{Waiter: "next"})
@@ -132,8 +139,8 @@ func TestReleaseIsRepeatedAfterALateGrant(t *testing.T) {
 		}
 	})
 	for reply, want := range map[string]string{"G": "-", "S": "release"} {
-		runWithNodes(t, "owned nodes preserve request order, so only a timeout needs a second release: "+reply, 1, func(f *fixture) {
-			f.useOwnedNodes()
+		runWithNodes(t, "Locker-created nodes preserve request order, so only a timeout needs a second release: "+reply, 1, func(f *fixture) {
+			f.useLockerCreatedNodes()
 			f.attempt(shortTTL, ".").Release(nil)
 			f.takeSent()
 			f.answer(reply)
@@ -141,7 +148,7 @@ func TestReleaseIsRepeatedAfterALateGrant(t *testing.T) {
 		})
 	}
 	runWithNodes(t, "a repair that is sent after the release is released again", 3, func(f *fixture) {
-		f.useOwnedNodes()
+		f.useLockerCreatedNodes()
 		c := f.hold(shortTTL, "GGR")
 		repair := c.NewExtensionLocked(shortTTL, 0, true, time.Now())
 		c.Release(nil)
@@ -153,6 +160,7 @@ func TestReleaseIsRepeatedAfterALateGrant(t *testing.T) {
 	})
 }
 
+// Replies: R = refused.
 func TestEarlyUnlockWaitsForTheReleaseOfAStoredValue(t *testing.T) {
 	runWithNodes(t, "lost", 1, func(f *fixture) {
 		f.group.Settings.EarlyUnlock = true
@@ -163,6 +171,8 @@ func TestEarlyUnlockWaitsForTheReleaseOfAStoredValue(t *testing.T) {
 }
 
 // In a direct send, the calling goroutine does the round trip itself instead of queuing the request.
+//
+// Replies: G = granted, "." = no reply yet.
 func TestOnlyAnAwaitedPlainReleaseIsSentDirectly(t *testing.T) {
 	for title, row := range map[string]struct {
 		isAwaited, isEarly bool
@@ -177,7 +187,7 @@ func TestOnlyAnAwaitedPlainReleaseIsSentDirectly(t *testing.T) {
 		runWithNodes(t, title, 1, func(f *fixture) {
 			f.group.SendsDirectly = true
 			f.group.Settings.EarlyUnlock = row.isEarly
-			c := f.hold(shortTTL, "G")
+			c := f.holdOnAllNodes(shortTTL)
 			if row.isAwaited {
 				c.MarkReleaseAsAwaitedLocked()
 			}
@@ -196,7 +206,7 @@ func TestOnlyAnAwaitedPlainReleaseIsSentDirectly(t *testing.T) {
 		require.Equal(f, "direct", protocol.AllowsDirectSend(&f.nodes[0].takeRequests()[0]), false)
 	})
 	runWithNodes(t, "a group without direct sends", 1, func(f *fixture) {
-		c := f.hold(shortTTL, "G")
+		c := f.holdOnAllNodes(shortTTL)
 		c.MarkReleaseAsAwaitedLocked()
 		c.Release(nil)
 		require.Equal(f, "direct", protocol.AllowsDirectSend(&f.nodes[0].takeRequests()[0]), false)
@@ -209,9 +219,10 @@ func TestOnlyAnAwaitedPlainReleaseIsSentDirectly(t *testing.T) {
 	})
 }
 
+// Replies: S = timed out.
 func TestCancelledUnlockStopsWaitingForStalledNodes(t *testing.T) {
 	runWithNodes(t, "during a Downgrade", 1, func(f *fixture) {
-		writer := f.hold(shortTTL, "G")
+		writer := f.holdOnAllNodes(shortTTL)
 		downgrade := writer.NewDowngradeLocked(shortTTL, time.Now())
 		downgrade.SendDowngrade()
 		f.answer("S")
@@ -232,10 +243,11 @@ func TestCancelledUnlockStopsWaitingForStalledNodes(t *testing.T) {
 	})
 }
 
+// Replies, one per node: G = granted, "." = no reply yet.
 func TestSlowNodeMayDeferAReleaseOnlyWhileTheLockerIsOpen(t *testing.T) {
 	for _, closed := range []bool{false, true} {
 		runWithNodes(t, fmt.Sprint("closed: ", closed), 3, func(f *fixture) {
-			c := f.hold(shortTTL, "GGG")
+			c := f.holdOnAllNodes(shortTTL)
 			if closed {
 				close(f.closing)
 			}
@@ -278,6 +290,8 @@ func TestCheckReleasedCountsTheValueThatAResumeReplaces(t *testing.T) {
 	}
 }
 
+// Replies, one per node: G = granted, R = refused, E = refused after data loss. Sent requests are listed as
+// "node 0 | node 1 | ...", with "-" for none.
 func TestFailedExtendStoredReleasesLeftoverKeyUnlessANodeLostData(t *testing.T) {
 	for replies, want := range map[string]string{"GRR": "release | - | -", "GRE": "- | - | -"} {
 		runWithNodes(t, replies, 3, func(f *fixture) {

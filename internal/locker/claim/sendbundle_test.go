@@ -48,25 +48,28 @@ func (f *fixture) holdMany(count int, letters string) (claims []*claim.Claim) {
 // useShardedNodes makes each node stand for several servers, which best-effort mode allows.
 func (f *fixture) useShardedNodes() {
 	f.group.Settings.BestEffort = true
-	f.useOwnedNodesOf(redis.NewRing(&redis.RingOptions{Dialer: refuseToDial}))
+	f.useLockerCreatedNodesOf(redis.NewRing(&redis.RingOptions{Dialer: refuseToDial}))
 }
 
 // A bundle is a group of renewals that are sent together. Its cost counts against the limit on renewals in flight.
+//
+// Replies, one per node: G = granted, R = refused. Sent requests are listed as "node 0 | node 1 | ...". "×2" marks one
+// request for two locks.
 func TestSendBundleCombinesRenewals(t *testing.T) {
 	runWithNodes(t, "many renewals share one request, at a fraction of the cost", 1, func(f *fixture) {
-		f.useOwnedNodes()
+		f.useLockerCreatedNodes()
 		require.Equal(f, "cost", renew(f.holdMany(8, "G")...), 2)
 		f.assertSent("extend ×8")
 		require.Equal(f, "largest bundle", claim.MaxBundleSize(f.group), 256)
 	})
 	runWithNodes(t, "a single renewal is a plain request", 1, func(f *fixture) {
-		f.useOwnedNodes()
-		require.Equal(f, "cost", renew(f.hold(shortTTL, "G")), 1)
+		f.useLockerCreatedNodes()
+		require.Equal(f, "cost", renew(f.holdOnAllNodes(shortTTL)), 1)
 		f.assertSent("extend")
 	})
 	runWithNodes(t, "a check is sent separately", 1, func(f *fixture) {
-		f.useOwnedNodes()
-		check := f.hold(longTTL, "G").NewCheckLocked(longTTL, true, time.Now())
+		f.useLockerCreatedNodes()
+		check := f.holdOnAllNodes(longTTL).NewCheckLocked(longTTL, true, time.Now())
 		require.Equal(f, "cost", claim.SendBundle(append(extensionsOf(f.holdMany(2, "G")...), check), func() {}), 2)
 		f.assertSent("extend, extend ×2")
 	})
@@ -82,15 +85,20 @@ func TestSendBundleCombinesRenewals(t *testing.T) {
 		})
 	}
 	runWithNodes(t, "repairs are combined only with each other", 3, func(f *fixture) {
-		f.useOwnedNodes()
+		f.useLockerCreatedNodes()
 		renew(f.hold(shortTTL, "GGR"), f.hold(shortTTL, "GRG"), f.hold(shortTTL, "GGR"))
 		f.assertSent("extend ×3 | extend ×2, repair ×1 | extend ×1, repair ×2")
 	})
 }
 
+// A repair is a renewal that also recreates a missing key, here on node 2. The first lock is released after its renewal
+// was prepared, so node 2 needs another release.
+//
+// Replies, one per node: G = granted, R = refused. Sent requests are listed as "node 0 | node 1 | ...". "×2" marks one
+// request for two locks.
 func TestCombinedRepairOfAReleasedLockIsFollowedByARelease(t *testing.T) {
 	runWithNodes(t, "released", 3, func(f *fixture) {
-		f.useOwnedNodes()
+		f.useLockerCreatedNodes()
 		claims := f.holdMany(2, "GGR")
 		bids := extensionsOf(claims...)
 		claims[0].Release(nil)
@@ -100,9 +108,13 @@ func TestCombinedRepairOfAReleasedLockIsFollowedByARelease(t *testing.T) {
 	})
 }
 
-func TestSharedRequestBeginsWithTheLongestTTL(t *testing.T) {
+// Two renewals are combined into one request, whose All field lists them. The longest TTL comes first, because a node
+// that records the TTLs in use can then skip the shorter ones.
+//
+// Replies: G = granted.
+func TestCombinedRenewalListsTheLongestTTLFirst(t *testing.T) {
 	runWithNodes(t, "sorted", 1, func(f *fixture) {
-		f.useOwnedNodes()
+		f.useLockerCreatedNodes()
 		claims := f.holdMany(2, "G")
 		bids := []*claim.Bid{
 			claims[0].NewExtensionLocked(shortTTL/2, 0, false, time.Now()),
@@ -113,9 +125,11 @@ func TestSharedRequestBeginsWithTheLongestTTL(t *testing.T) {
 	})
 }
 
+// Replies, one per node: G = granted, S = timed out, P = permission denied, W = wrong password, "." = no reply yet.
+// Sent requests are listed as "node 0 | node 1 | ...". "×2" marks one request for two locks.
 func TestNodeThatRejectsCombinedRenewalGetsSeparateOnes(t *testing.T) {
 	runWithNodes(t, "a lock is combined again once the node has renewed it", 3, func(f *fixture) {
-		f.useOwnedNodes()
+		f.useLockerCreatedNodes()
 		f.group.Settings.RestartGuard = false
 		claims := f.holdMany(2, "GGG")
 		renewWithoutRepair := func() {
@@ -135,9 +149,10 @@ func TestNodeThatRejectsCombinedRenewalGetsSeparateOnes(t *testing.T) {
 	})
 }
 
+// Replies, one per node: G = granted, "." = no reply yet.
 func TestBundleIsDecidedWithItsLastLock(t *testing.T) {
 	runWithNodes(t, "a slow node may drop the request only then", 3, func(f *fixture) {
-		f.useOwnedNodes()
+		f.useLockerCreatedNodes()
 		var calls atomic.Int32
 		claim.SendBundle(extensionsOf(f.holdMany(2, "GGG")...), func() { calls.Add(1) })
 		mayDrop := f.nodes[2].takeRequests()[0].Decided
@@ -154,6 +169,8 @@ func TestBundleIsDecidedWithItsLastLock(t *testing.T) {
 
 // Only one of two renewals is answered. With shards, the bundle's callback runs after an interval without progress, so
 // that one shard cannot delay the others. With a single server, it waits for the second reply.
+//
+// Replies: G = granted.
 func TestBundleStopsWaitingForAnUnresponsiveShard(t *testing.T) {
 	for title, row := range map[string]struct {
 		prepare func(*fixture)

@@ -17,6 +17,7 @@ import (
 //
 // assertSent lists the new requests of each node, with "|" between nodes and "-" for none.
 
+// Replies, one per node: G = granted, R = refused, S = timed out.
 func TestReleaseStoredCountsVotesLikeUnlock(t *testing.T) {
 	for replies, want := range map[string]error{"GRS": nil, "GRR": errs.ErrLost, "GSS": errs.ErrNoQuorum} {
 		runWithNodes(t, replies, 3, func(f *fixture) {
@@ -28,6 +29,8 @@ func TestReleaseStoredCountsVotesLikeUnlock(t *testing.T) {
 }
 
 // A lock above the MaxTTL is copied back to nodes that lost their data, so their refusals do not prove that it is lost.
+//
+// Replies, one per node: G = granted, R = refused, E = refused after data loss.
 func TestStoredValueMayBeALongLockThatAwaitsItsCopy(t *testing.T) {
 	for replies, want := range map[string]error{"GGEE": errs.ErrNoQuorum, "GGRR": errs.ErrLost} {
 		runWithNodes(t, replies, 4, func(f *fixture) {
@@ -43,7 +46,7 @@ func TestStoredValueMayBeALongLockThatAwaitsItsCopy(t *testing.T) {
 
 func TestClosedLockerSendsNothingForAStoredValue(t *testing.T) {
 	runWithNodes(t, "closed", 1, func(f *fixture) {
-		detached := f.hold(shortTTL, "G")
+		detached := f.holdOnAllNodes(shortTTL)
 		detached.Detach()
 		close(f.closing)
 		_, err := f.ExtendStored(f.Context(), "x", "value", time.Second)

@@ -99,6 +99,7 @@ func TestAbandonedReleasesAreReportedOnceASecondForEachNode(t *testing.T) {
 	})
 }
 
+// Both releases failed on the second node, b. The error reads "[locks] node reason".
 func TestUnreleasedErrorHasTheFirstReasonOfEachNode(t *testing.T) {
 	runWithEngine(t, func(f *fixture) {
 		first, second := errors.New("first"), errors.New("second")
@@ -218,7 +219,7 @@ func (w *slowWriter) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// An application may exit as soon as either call has returned.
+// An application may exit as soon as either call has returned. Closing emits one event for each of the two nodes.
 func TestCloseAndShutdownWaitForASlowObserverAndLogger(t *testing.T) {
 	for name, shutDown := range map[string]func(*Engine) error{
 		"Close": (*Engine).Close,

@@ -90,6 +90,8 @@ func TestVouchDeadlineUsesTheFasterClockReading(t *testing.T) {
 	}
 }
 
+// Bootstrap reads the node's clock with two Survey requests, and the clock is set back an hour in between. The Vouch
+// request, which lets the node vote, must expire 1.5 s after the second reading.
 func TestClockStepBackDoesNotExtendVouchDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newStubFleet(1)
@@ -197,6 +199,8 @@ func TestForceBootstrapChangesNothingIfALockMayBeHeld(t *testing.T) {
 	}
 }
 
+// One group already votes, and the other does not. Only the second gets Vouch requests, which let a node vote. They
+// carry a floor above the highest fencing counter, and the longest MaxTTL of both groups.
 func TestForceBootstrapKeepsTheHighestCounterAndTheLongestMaxTTL(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		voting, waiting := newVotingFleet(3), newStubFleet(3)

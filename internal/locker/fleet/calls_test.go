@@ -42,6 +42,7 @@ func forEachRequest(t *testing.T, test func(t *testing.T, call operatorCall, num
 	}
 }
 
+// Each request of Bootstrap, ForceBootstrap and SetMaxTTL times out in turn.
 func TestAdminCallsReportEveryLostRequest(t *testing.T) {
 	forEachRequest(t, func(t *testing.T, call operatorCall, number int) {
 		f := call.newFleet(3)
@@ -50,6 +51,7 @@ func TestAdminCallsReportEveryLostRequest(t *testing.T) {
 	})
 }
 
+// The Locker is closed during each request of Bootstrap, ForceBootstrap and SetMaxTTL in turn.
 func TestAdminCallsInterruptedByCloseReturnErrClosed(t *testing.T) {
 	forEachRequest(t, func(t *testing.T, call operatorCall, number int) {
 		// A wait that finds both its replies and the Close may choose either, and the result must be the same.
@@ -80,6 +82,7 @@ func TestBootstrapsSendNothingWithoutTheGuardOrWithAWrongNumberOfGroups(t *testi
 	}
 }
 
+// The nodes start with a MaxTTL equal to quarantine, and store it in whole milliseconds.
 func TestSetMaxTTLSaysWhetherItHasChangedANode(t *testing.T) {
 	otherLayout := node.Reply{Vote: quorum.Unknown, Err: nodeerror.ErrLayout}
 	unchanged := node.Reply{Vote: quorum.Granted, MaxTTL: time.Minute}
@@ -155,6 +158,8 @@ func TestNoLayoutIsAskedForAfterCloseOrWithoutTheGuard(t *testing.T) {
 	require.Equal(t, "requests", f.requestCount, 0)
 }
 
+// KnownNotToVote(i, since) reuses the last answer of node i if it was requested after since. Only the second of the
+// four calls can do so.
 func TestKnownNotToVoteCachesItsAnswerForEarlierLocks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newStubFleet(1)

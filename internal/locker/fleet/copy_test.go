@@ -123,7 +123,8 @@ func runWithModelNodes(t *testing.T, f func(t *testing.T, admin *Admin, nodes []
 	})
 }
 
-// Pruning cuts the TTL of the copied key from an hour to one quarantine.
+// An older client leaves no record of its release, so the catch-up copies the released lock to node 0. It then finds
+// that no other node has the lock, and cuts the copy's TTL from an hour to one quarantine.
 func TestLockThatIsReleasedDuringTheCopyIsPruned(t *testing.T) {
 	runWithModelNodes(t, func(t *testing.T, admin *Admin, nodes []*modelNode) {
 		nodes[1].acquireForAnHour("k")
@@ -142,6 +143,8 @@ func TestLockThatIsReleasedDuringTheCopyIsPruned(t *testing.T) {
 	})
 }
 
+// The locks of node 1 fill two pages. It briefly loses them just before the first, second or third page request of the
+// catch-up. Node 0 must still receive every lock, without a shortened TTL.
 func TestCopyRestartsIfASourceLosesItsData(t *testing.T) {
 	for page := 1; page <= 3; page++ {
 		runWithModelNodes(t, func(t *testing.T, admin *Admin, nodes []*modelNode) {

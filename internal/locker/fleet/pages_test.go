@@ -120,6 +120,8 @@ func TestCopyIsRetriedAfterAnyLostRequest(t *testing.T) {
 	}
 }
 
+// The turn is a client's exclusive right to copy locks to a node. Node 0 refuses it, so the job must stop before it
+// asks for tombstones (records of releases).
 func TestCopyEndsIfItLosesItsTurnWhileItLooksForTombstones(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFleetWithNodeBehind(3)

@@ -83,6 +83,9 @@ var settleCases = map[string]settleCase{
 	},
 }
 
+// Node 0 has finished its quarantine. The catch-up reads the other nodes, and sends node 0 one Settle request, which
+// lets it vote again. Each case sets the nodes' counters, clocks or TTLs, and gives the fencing token floor and the TTL
+// limits that the request must carry.
 func TestCatchUpDerivesSettleRequestFromOtherNodes(t *testing.T) {
 	for name, c := range settleCases {
 		runInVirtualTime(t, name, func(t *testing.T) {
@@ -114,6 +117,8 @@ func TestCatchUpDerivesSettleRequestFromOtherNodes(t *testing.T) {
 	}
 }
 
+// settles counts the Settle requests, which ask node 0 to vote again. The grace is an extra wait that applies if too
+// few other nodes vote, during which a refused Settle is retried.
 func TestCatchUpThatCannotSucceedEndsInTime(t *testing.T) {
 	refuseWithTooFewVoters := func(f *stubFleet) {
 		f.nodes[0].replyByOp[protocol.OpSettle] = refused
@@ -170,6 +175,8 @@ func TestCatchUpThatCannotSucceedEndsInTime(t *testing.T) {
 	}
 }
 
+// One job sends the node two requests: a Survey to read its state, and a Settle to let it vote. A call after the job
+// has finished starts a new one.
 func TestConcurrentCatchUpsOfANodeShareOneJob(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFleetWithNodeBehind(3)

@@ -166,6 +166,7 @@ func TestReleaseByValueFreesTheKeysOfALostLock(t *testing.T) {
 	})
 }
 
+// Until the MinHold has elapsed, Unlock leaves a placeholder key instead of sending a plain release.
 func TestElapsedMinHoldLeavesNoPlaceholder(t *testing.T) {
 	for at, want := range map[time.Duration]int{sec - 1: 0, sec: 1} {
 		runWithLocker(t, at.String(), func(f *fixture) {

@@ -22,6 +22,9 @@ var quarantined = grants.exceptFor(isLongRenewal, failsBusy)
 // A lock with a TTL of 12 s is long. Its first renewal is due at 3.96 s, when it has less than the short TTL left.
 var barelyLong = redlock.TTL(12 * sec)
 
+// A 12 s lock (barelyLong) outlasts the 10 s quarantine, and is first renewed at 3.96 s. While its full (long) renewals
+// fail, short renewals of 10 s keep it alive. A quarantined node grants only short ones. The node timeout is 250 ms,
+// and retries are about a second apart.
 func TestWhenShortRenewalsAreSent(t *testing.T) {
 	runWithLocker(t, "never while the long ones are confirmed in time", func(f *fixture) {
 		f.mustLock("x", barelyLong)
@@ -78,6 +81,8 @@ func TestWhenShortRenewalsAreSent(t *testing.T) {
 	})
 }
 
+// The quarantined node rejects extensions above 10 s as busy. While the call retries, short renewals of 10 s keep the
+// lease alive. They stop when the call gives up at 4.6 s.
 func TestLeaseGetsShortRenewalsOnlyWhileACallWaitsForALongExtension(t *testing.T) {
 	for title, extend := range map[string]func(*redlock.Lock, context.Context) error{
 		"Extend":    (*redlock.Lock).Extend,
@@ -100,7 +105,9 @@ func TestLeaseGetsShortRenewalsOnlyWhileACallWaitsForALongExtension(t *testing.T
 	})
 }
 
-// The long renewals are slow here, since each failure of one brings the next short renewal forward.
+// Short renewals keep a lock alive while its full (long) renewal, due at 3.96 s, is unconfirmed. They start one node
+// timeout later, and their pause doubles from 100 ms while the node is down. The long renewals are slow rather than
+// failing, since each failure would bring the next short renewal forward.
 func TestPauseBetweenShortRenewalsGrowsOnlyWhileTheyCannotBeSent(t *testing.T) {
 	runWithLocker(t, "the pause resets after a short renewal is sent", func(f *fixture) {
 		f.mustLock("x", barelyLong)
@@ -120,7 +127,8 @@ func TestPauseBetweenShortRenewalsGrowsOnlyWhileTheyCannotBeSent(t *testing.T) {
 	})
 }
 
-// The long renewal fails so late that no repetition is scheduled, and the short one is confirmed just after that.
+// The full (long) renewal of a 12 s lock fails at 11.96 s, too late for a retry. A fallback renewal with a shorter TTL
+// is confirmed 10 ms later, so a second long renewal must follow.
 func TestLongRenewalsResumeAfterAShortOneHasSavedTheLock(t *testing.T) {
 	runWithLocker(t, "late", func(f *fixture) {
 		f.mustLock("x", barelyLong)
@@ -132,6 +140,8 @@ func TestLongRenewalsResumeAfterAShortOneHasSavedTheLock(t *testing.T) {
 	})
 }
 
+// A check asks whether the nodes still have a lock, without extending it. Only long locks, whose TTL exceeds the
+// quarantine, need one.
 func TestCheckAsksForTheValidityThatIsLeft(t *testing.T) {
 	runWithLocker(t, "only long locks are checked", func(f *fixture) {
 		lock := f.mustLock("long", redlock.Lease(time.Hour))
@@ -155,6 +165,7 @@ func TestCheckAsksForTheValidityThatIsLeft(t *testing.T) {
 	})
 }
 
+// CheckLongLocks requests an urgent check that the nodes still have the lock. It is called every second here.
 func TestUrgentChecksComeAtMostThreeTimesInAQuarantine(t *testing.T) {
 	runWithLocker(t, "however often the nodes ask for them", func(f *fixture) {
 		f.mustLock("x", redlock.Lease(time.Hour))
@@ -167,6 +178,8 @@ func TestUrgentChecksComeAtMostThreeTimesInAQuarantine(t *testing.T) {
 	}, redlock.WithMinQuarantine(9*sec))
 }
 
+// A check asks whether the node still has the lock. CheckLongLocks requests an urgent check, and CheckLongLocksNow an
+// ordinary one.
 func TestOnlyAnUrgentCheckTreatsDataLossAsLockLoss(t *testing.T) {
 	runWithLocker(t, "an urgent check stays urgent when an ordinary one is requested", func(f *fixture) {
 		lock := f.mustLock("x", redlock.Lease(time.Hour))
@@ -191,6 +204,8 @@ func TestOnlyAnUrgentCheckTreatsDataLossAsLockLoss(t *testing.T) {
 	})
 }
 
+// A check asks whether the node still has the lock. The pause between failed checks doubles from 100 ms. It stops
+// growing at a third of the quarantine, unless the request could not be sent.
 func TestFailedCheckIsRepeated(t *testing.T) {
 	for title, row := range map[string]struct {
 		policy replyPolicy
@@ -219,6 +234,7 @@ func TestFailedCheckIsRepeated(t *testing.T) {
 	})
 }
 
+// The reply takes 10 s, a whole quarantine, in which a node could have lost the key and started voting again.
 func TestLongExtensionThatTakesAQuarantineDoesNotCount(t *testing.T) {
 	runWithLocker(t, "late", func(f *fixture) {
 		lock := f.mustLock("x", redlock.Lease(time.Minute))

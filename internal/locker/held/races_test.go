@@ -156,7 +156,8 @@ func TestNoClaimAfterClose(t *testing.T) {
 	}
 }
 
-// A call that wins at the moment of Close gets no lock, and there is no event for one.
+// The Locker starts closing just as the last of three granting nodes receives the acquire request. TryLock must return
+// ErrClosed and release the keys. The caller never had a lock, so no release or loss event is emitted.
 func TestAcquireRacingWithCloseReturnsErrClosed(t *testing.T) {
 	closed := make(chan struct{})
 	close(closed)

@@ -51,6 +51,7 @@ func TestOutageIsLoggedOnceForEachLock(t *testing.T) {
 	})
 }
 
+// The lease is valid until 9.998 s, so Extend starts with 2 s left in the first case and 1.6 s in the second.
 func TestLateExtendLeavesHalfOfTheValidityForAnotherAttempt(t *testing.T) {
 	runWithLocker(t, "the wait for a stalled node is limited", func(f *fixture) {
 		lock := f.mustLock("x", redlock.Lease(shortTTL))
@@ -115,6 +116,7 @@ func TestReasonBlamesTheMaxHoldOnlyIfTheLockHasReachedIt(t *testing.T) {
 	})
 }
 
+// The first renewal is sent at 3.3 s and answered 5 ms later. The node grants every lock with the token 7.
 func TestRenewEndedEventFields(t *testing.T) {
 	for want, answer := range map[error]replyPolicy{nil: grants, redlock.ErrLost: refuses, redlock.ErrNoQuorum: failsBusy} {
 		runWithLocker(t, fmt.Sprint(want), func(f *fixture) {
@@ -128,6 +130,7 @@ func TestRenewEndedEventFields(t *testing.T) {
 	}
 }
 
+// A renewal is due 3.3 s after the last success. In both outages, the retries follow after 100 ms and 200 ms.
 func TestRenewalBackoffResetsAfterEachOutage(t *testing.T) {
 	runWithLocker(t, "unsent", func(f *fixture) {
 		f.mustLock("x")

@@ -25,7 +25,8 @@ func TestGrantOfAnotherKeyServesNobody(t *testing.T) {
 	}
 }
 
-// Calls may disagree on the number of permits, and a name may look like a slot.
+// Calls may disagree on the number of permits, and a name may look like a slot. Here b waits for the semaphore p with
+// two permits ("p/2"), so it may accept only slots 0 and 1 of p.
 func TestGrantOfAKeyOutsideTheSemaphoreServesNobody(t *testing.T) {
 	own, _ := keyspace.Space{}.SemaphoreFamily("p")
 	other, _ := keyspace.Space{}.SemaphoreFamily("q")
@@ -69,7 +70,8 @@ func TestOnlyMessagesOfDifferentNodesAboutOneKeyMakeAMajority(t *testing.T) {
 	}
 }
 
-// No lock exists yet that could be notified, so the call must not rely on the key.
+// Nodes 0 and 1 hand x off to the waiter b, and ForceUnlock may delete the key from node 0 in between. No lock exists
+// yet that could be notified, so the call must not rely on the key.
 func TestForceUnlockOfAPendingGrantRequiresARewrite(t *testing.T) {
 	for _, isForced := range []bool{false, true} {
 		w := mustSimulate(t, "a holds x, b waits x, 10ms")

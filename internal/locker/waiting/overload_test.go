@@ -56,6 +56,8 @@ func TestCollapsedQueuePollsOnlyToGiveCallsTheirPlacesBack(t *testing.T) {
 	mustSimulate(t, collapseScript("x")+", z seizes x 5s, 3s", "b polls x from=200ms times=2..3")
 }
 
+// A queue counts as collapsed for ten heartbeats (10 s) after several calls in a row were cancelled during their turns.
+// One more such cancellation, of b9 after 9 s, must not restart that period.
 func TestOneWastedTurnDoesNotProlongACollapse(t *testing.T) {
 	w := mustSimulate(t, collapseScript("x")+", 9s, b10 releases, 3ms, b9 quits", "b9 has its turn from=9s")
 	a := w.locker("b").machine.agents[Topic{Key: "x"}]
@@ -70,7 +72,8 @@ func TestOneWastedTurnDoesNotProlongACollapse(t *testing.T) {
 	}
 }
 
-// Every other call is cancelled during its round, and the next one acquires.
+// Every other call is cancelled during its round, and the next one acquires. A queue counts as collapsed only after
+// turnsWastedInCollapse such cancellations in a row.
 func TestQueueThatServesCallsDoesNotCollapse(t *testing.T) {
 	actions := []string{"b0 holds x", "b1-30 waits x Fair", "100ms"}
 	for n := 0; n < 2*turnsWastedInCollapse; n += 2 {
@@ -82,6 +85,8 @@ func TestQueueThatServesCallsDoesNotCollapse(t *testing.T) {
 	}
 }
 
+// b0, b1 and so on are calls of Locker b, and a bare duration lets time pass. Another client, z, has a queue entry
+// ("stands") or holds the key ("seizes"). The heartbeat is 1 s.
 func TestWhenAQueueCountsAsOverloaded(t *testing.T) {
 	const timeOut = "a holds x, b0 waits x wait=10ms, "
 	// The lock is free, but the first waiter never acquires it.

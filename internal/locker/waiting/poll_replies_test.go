@@ -146,6 +146,8 @@ func TestOfferOfAnUnknownKeyMakesTheNodesOfferAgain(t *testing.T) {
 	}
 }
 
+// Node 1, or nodes 1 and 2 ("12"), are catching up, or all nodes are in quarantine. Locker b must still poll only once
+// per heartbeat.
 func TestShortHeartbeatDoesNotFloodRecoveringNodes(t *testing.T) {
 	for _, fault := range []string{"b behind 1", "b behind 12", "b quarantined 5s"} {
 		t.Run(fault, func(t *testing.T) {

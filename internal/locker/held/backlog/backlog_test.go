@@ -60,6 +60,7 @@ func runAndAssertLog(t *testing.T, want string, f func(*Backlog[string], *record
 	})
 }
 
+// One bundle of renewals is sent per second. "1s:urgent+b" means that the bundle at 1 s has renewals with these names.
 func TestEarliestDeadlineGoesFirst(t *testing.T) {
 	runAndAssertLog(t, "[0s:a 1s:urgent+b 2s:b+c]", func(b *Backlog[string], r *recorder) {
 		b.Add(r.renewals("a", maxLocksPerBundle, time.Hour)...)
@@ -70,6 +71,7 @@ func TestEarliestDeadlineGoesFirst(t *testing.T) {
 	})
 }
 
+// The first bundle is in flight for a second. Each log entry reads "send time:renewals in the bundle".
 func TestRenewalsThatWaitShareABundle(t *testing.T) {
 	runAndAssertLog(t, "[0s:a 1s:b+c+d]", func(b *Backlog[string], r *recorder) {
 		for _, name := range []string{"a", "b", "c", "d"} {
@@ -79,6 +81,7 @@ func TestRenewalsThatWaitShareABundle(t *testing.T) {
 	})
 }
 
+// One bundle is sent per second, earliest deadlines first. Each log entry reads "send time:renewals in the bundle".
 func TestUrgentRenewalDoesNotPromoteOthersAddedWithIt(t *testing.T) {
 	runAndAssertLog(t, "[0s:a 1s:urgent+soon 2s:late]", func(b *Backlog[string], r *recorder) {
 		b.Add(r.renewals("a", 1, time.Hour)...)
@@ -88,6 +91,8 @@ func TestUrgentRenewalDoesNotPromoteOthersAddedWithIt(t *testing.T) {
 	})
 }
 
+// One bundle is sent per second, and a renewal is late after 1.5 s. In the log, "2s:c" is the sending of bundle c, and
+// true and false are the start and end of the overload.
 func TestOverloadedUntilNothingWaits(t *testing.T) {
 	runAndAssertLog(t, "[0s:a 1s:b 2s:true 2s:c 3s:d 4s:false 4s:e]", func(b *Backlog[string], r *recorder) {
 		for _, name := range []string{"a", "b", "c", "d", "e"} {
@@ -96,7 +101,8 @@ func TestOverloadedUntilNothingWaits(t *testing.T) {
 	})
 }
 
-// Nodes whose circuits are open reply before the bundle is sent to all.
+// The bundle named "instant" is decided before its send returns, as happens when the nodes' circuit breakers are open.
+// The next bundle must then also be sent at 0 s.
 func TestDecisionDuringSendLeavesNoCostInFlight(t *testing.T) {
 	runAndAssertLog(t, "[0s:instant 0s:next]", func(b *Backlog[string], r *recorder) {
 		b.Add(r.renewals("instant", maxLocksPerBundle, time.Minute)...)
@@ -104,6 +110,7 @@ func TestDecisionDuringSendLeavesNoCostInFlight(t *testing.T) {
 	})
 }
 
+// In the log, "1s:b" is the sending of bundle b, and true and false are the start and end of an overload.
 func TestOverloadNeedsALateRenewalAndManyThatWait(t *testing.T) {
 	for _, row := range []struct {
 		// lateBy is how late the first renewal of the second bundle is, and behind how many wait behind that bundle.
@@ -125,7 +132,8 @@ func TestOverloadNeedsALateRenewalAndManyThatWait(t *testing.T) {
 	}
 }
 
-// A second goroutine could send a bundle before the cost of the first is known, and so exceed the limit.
+// A second goroutine could send a bundle before the cost of the first is known, and so exceed the limit. Here a is sent
+// at 500 ms and is in flight for a second, and b takes another 500 ms to prepare.
 func TestRenewalsThatAreAddedDuringASendWaitForIt(t *testing.T) {
 	runAndAssertLog(t, "[500ms:a 2s:b]", func(b *Backlog[string], r *recorder) {
 		b.makeBundles = func(names []string) []Bundle {

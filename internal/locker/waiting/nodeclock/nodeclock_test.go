@@ -60,6 +60,8 @@ func TestTicketIsTheArrivalByTheMedianClock(t *testing.T) {
 	}
 }
 
+// A ticket is a call's arrival time by the nodes' clocks, or 0 if unknown. The call arrived at time 0, and after 100 ms
+// drift explains an error of up to 3 ms.
 func TestTicketIsCorrectedOnlyIfItIsLaterThanDriftExplains(t *testing.T) {
 	e := estimatorAfter(reading{node: 0}, reading{node: 1})
 	for ticket, want := range map[uint64]uint64{

@@ -242,6 +242,8 @@ func TestPollFailsIfOneOfItsRequestsDoes(t *testing.T) {
 	}
 }
 
+// A node without Poll cannot list its queue. Unless a writer holds the lock, the adapter adds and removes a temporary
+// entry to learn whether others wait.
 func TestPollWithoutEntriesProbesTheQueue(t *testing.T) {
 	probing := []node.Op{node.Enter, node.Enter, node.Leave}
 	for holder, want := range map[string][]node.Op{"": probing, protocol.ReadersMarker: probing, "a writer": {node.Enter}} {
@@ -279,6 +281,7 @@ func TestUnsupportedHandoffBecomesARelease(t *testing.T) {
 	}
 }
 
+// A probe is a temporary queue entry that shows whether others wait. It must not delay a real waiter.
 func TestProbeQueuesLastAndExpiresImmediately(t *testing.T) {
 	const now = 7
 	n := &scriptedNode{replyByValue: map[string]node.Reply{probe: {Now: now}}}

@@ -150,7 +150,8 @@ func withFairPermit(locker *redlock.Locker, work func(context.Context, *redlock.
 	return locker.Semaphore("s", 2).Do(context.Background(), work, redlock.Fair())
 }
 
-// A lock that kept the value of its queue entry would be deleted by the Leave, and the next call would overlap it.
+// A lock that kept the value of its queue entry would be deleted by the Leave, and the next call would overlap it. The
+// test runs with one, two and all three nodes lacking Poll.
 func TestFairWaitersKeepTheirOrder(t *testing.T) {
 	runWithNodesLackingPoll(t, []int{1, 2, 3}, func(f *fleet) { f.assertServedInOrder(slices.Repeat([]task{withFairLock}, 7)...) })
 }
