@@ -123,15 +123,19 @@ func TestWhichPooledClientsVerifyTheServerOfEachBatch(t *testing.T) {
 	}
 }
 
-// An idle connection from the pool would not reveal which server the address routes to now.
+// The first handshake opens a second connection to detect a load balancer. It must bypass the pool, which the extended
+// fake client supports, because an idle connection would not reveal where the address routes now. The second Check
+// finds the same server and opens no such connection.
 func TestSecondConnectionOfAHandshakeIsNew(t *testing.T) {
 	t.Parallel()
-	runWithFakes(t, "client=full", func(f *fakeFixture) {
+	runWithFakes(t, "client=extended", func(f *fakeFixture) {
 		f.run("2x check -> none")
 		f.requireEventCount("connect unpooled", 1)
 	})
 }
 
+// The two connections of a handshake reach different masters. The node then reports no server as its own, and Check
+// fails until enough handshakes have reached only one master.
 func TestNodeBehindLoadBalancerOwnsNoServer(t *testing.T) {
 	t.Parallel()
 	runWithFakes(t, "peer", func(f *fakeFixture) {
@@ -145,7 +149,7 @@ func TestNodeBehindLoadBalancerOwnsNoServer(t *testing.T) {
 }
 
 // The first handshake completes after its timeout. By then a second handshake has reached a newer master, which the
-// node must keep.
+// node must keep. "first/0" is the run ID and database of that master, f.master.
 func TestAbandonedHandshakeDoesNotChangeServer(t *testing.T) {
 	t.Parallel()
 	runWithFakes(t, "peer sentinel nodeadlines", func(f *fakeFixture) {

@@ -76,7 +76,7 @@ func TestCloseInterruptsHandshakeOnlyWithStallTimeout(t *testing.T) {
 		settings, hungCommand string
 		interrupts            int
 	}{{"stall=4s", "info server", 1}, {"", "info server", 0}, {"stall=4s", "nothing", 0}} {
-		runWithFakes(t, "client=full "+c.settings, func(f *fakeFixture) {
+		runWithFakes(t, "client=extended "+c.settings, func(f *fakeFixture) {
 			f.master.delayReplies(c.hungCommand, forever)
 			f.run("& extend k mine")
 			f.run("close")
@@ -156,7 +156,7 @@ func TestClosedClientStillSendsReleasesOfABatch(t *testing.T) {
 // the reply.
 func TestHandshakeWriteDoesNotCountAsReleaseWrite(t *testing.T) {
 	t.Parallel()
-	runWithFakes(t, "client=full sentinel", func(f *fakeFixture) {
+	runWithFakes(t, "client=extended sentinel", func(f *fakeFixture) {
 		f.master.delayReplies("info server", 30*time.Millisecond)
 		f.master.delayReplies("release", 50*time.Millisecond)
 		f.run("& release k mine -> granted")

@@ -48,11 +48,12 @@ func (f *nodeFixture) sendAndRequireBlockedFor(line string, wantBlocked time.Dur
 	return replied
 }
 
-// The server is paused, so Send returns after driver.DirectWait. The reply still arrives on the same connection.
+// In a direct send, the caller performs the round trip instead of a worker. The server is paused, so Send returns after
+// driver.DirectWait. The reply still arrives on the same connection.
 func TestDirectSendLeavesASlowReplyToAnotherGoroutine(t *testing.T) {
 	t.Parallel()
 	runSimulated(t, func(f *nodeFixture) {
-		f = f.newDirectSendNode("", "1ms")
+		f = f.newDirectSendNode("", "1ms" /* one-way delay */)
 		f.network.dials.drain()
 		f.run("pause")
 		replied := f.sendAndRequireBlockedFor("acquire k mine", driver.DirectWait)
@@ -64,11 +65,12 @@ func TestDirectSendLeavesASlowReplyToAnotherGoroutine(t *testing.T) {
 	})
 }
 
-// Send blocks for one round trip, which returns NOSCRIPT. The retry happens in the background.
+// In a direct send, the caller performs the round trip instead of a worker. Send blocks for one round trip, which
+// returns NOSCRIPT. The retry happens in the background.
 func TestDirectSendLeavesARetryToAnotherGoroutine(t *testing.T) {
 	t.Parallel()
 	runSimulated(t, func(f *nodeFixture) {
-		f = f.newDirectSendNode("", "1ms")
+		f = f.newDirectSendNode("", "1ms" /* one-way delay */)
 		f.run("SCRIPT FLUSH")
 		replied := f.sendAndRequireBlockedFor("acquire k mine", 2*time.Millisecond)
 		require.Equal(f.t, "vote", (<-replied).Vote, quorum.Granted)
@@ -84,10 +86,12 @@ func (strayConn) ExchangeDirectly(_ context.Context, _ [][]any, results []wire.R
 	return nil
 }
 
+// In a direct send, the caller performs the round trip instead of a worker. strayConn simulates a reply that belongs to
+// another command, so the grant must come from a retry.
 func TestDirectSendIsRetriedAfterAStrayReply(t *testing.T) {
 	t.Parallel()
 	runSimulated(t, func(f *nodeFixture) {
-		f = f.newDirectSendNode("", "1ms")
+		f = f.newDirectSendNode("", "1ms" /* one-way delay */)
 		req := f.parseRequest(splitWords("acquire k mine"))
 		protocol.EnsurePrepared(&req)
 		replied := make(chan protocol.Reply, 1)
@@ -103,7 +107,7 @@ func TestDirectSendIsRetriedAfterAStrayReply(t *testing.T) {
 func TestDirectSendOfARejectedRequest(t *testing.T) {
 	t.Parallel()
 	runSimulated(t, func(f *nodeFixture) {
-		f = f.newDirectSendNode("", "1ms")
+		f = f.newDirectSendNode("", "1ms" /* one-way delay */)
 		f.Node.mu.Lock()
 		for !f.breaker.IsOpen() {
 			f.breaker.RecordFailedBatch(errWrongPassword, true /* permanent */, true /* outlastedStall */, time.Now())
@@ -114,21 +118,23 @@ func TestDirectSendOfARejectedRequest(t *testing.T) {
 	})
 }
 
-// A round trip of 6 ms exceeds driver.DirectWait, so Send does not block.
+// In a direct send, the caller performs the round trip instead of a worker. A round trip of 6 ms exceeds
+// driver.DirectWait, so Send does not block.
 func TestNoDirectSendToADistantServer(t *testing.T) {
 	t.Parallel()
 	runSimulated(t, func(f *nodeFixture) {
-		f = f.newDirectSendNode("", "3ms")
+		f = f.newDirectSendNode("", "3ms" /* one-way delay */)
 		replied := f.sendAndRequireBlockedFor("acquire k mine", 0)
 		require.Equal(f.t, "vote", (<-replied).Vote, quorum.Granted)
 	})
 }
 
-// A request that arrives during a direct send does not wait for its reply, and takes only one round trip of 4 ms.
+// In a direct send, the caller performs the round trip instead of a worker. A request that arrives during a direct send
+// does not wait for its reply, and takes only one round trip of 4 ms.
 func TestBatchFollowsADirectSend(t *testing.T) {
 	t.Parallel()
 	runSimulated(t, func(f *nodeFixture) {
-		f = f.newDirectSendNode("", "2ms")
+		f = f.newDirectSendNode("", "2ms" /* one-way delay */)
 		go f.sendAndRequireBlockedFor("acquire k mine", 4*time.Millisecond)
 		f.run("sleep 1ms")
 		f.run("release k mine -> granted after=4ms")

@@ -127,7 +127,8 @@ func TestMasterWithoutSuccessorIsKept(t *testing.T) {
 	})
 }
 
-// The search for a successor ends even if the replica never returns. Losing another replica restarts it.
+// The search for a successor ends even if the replica never returns. Losing another replica restarts it. A search dials
+// the address every 500 ms for two minutes (240 dials), in case the replica was promoted.
 func TestSearchForASuccessorEnds(t *testing.T) {
 	t.Parallel()
 	runSimulated(t, func(f *nodeFixture) {

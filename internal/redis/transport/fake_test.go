@@ -88,7 +88,7 @@ func newFakeFixture(env *testEnv, master *fakeServer, settings string) *fakeFixt
 	client := f.newClient()
 	f.router = NewRouter(map[string]driver.Client{
 		"": client, "slot": slotClient{client, unreachableMembers{}}, "slot-no-members": slotClient{fakeClient: client},
-		"sharded": shardedClient{client}, "full": fullClient{client}, "duplex": duplexClient{client},
+		"sharded": shardedClient{client}, "extended": extendedClient{client}, "duplex": duplexClient{client},
 		"basic": struct{ driver.Client }{client},
 	}[kind], o)
 	f.Node = f.router.Node

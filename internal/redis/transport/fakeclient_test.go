@@ -193,20 +193,20 @@ func (c shardedClient) AddrOf(key string) string {
 	return c.f.masterOfKey[key]
 }
 
-// fullClient adds further optional driver interfaces that the go-redis adapter implements.
-type fullClient struct{ *fakeClient }
+// extendedClient adds further optional driver interfaces that the go-redis adapter implements.
+type extendedClient struct{ *fakeClient }
 
-func (c fullClient) Tell(onWrite func())     { c.onWrite = onWrite }
-func (c fullClient) OmitHello()              { c.recordEvent("omit hello") }
-func (c fullClient) AllowRepeatedHandshake() { c.recordEvent("allow handshake") }
-func (c fullClient) DialAnotherServer() bool { return c.f.nextServer() != c.f.master }
+func (c extendedClient) Tell(onWrite func())     { c.onWrite = onWrite }
+func (c extendedClient) OmitHello()              { c.recordEvent("omit hello") }
+func (c extendedClient) AllowRepeatedHandshake() { c.recordEvent("allow handshake") }
+func (c extendedClient) DialAnotherServer() bool { return c.f.nextServer() != c.f.master }
 
-func (c fullClient) ConnectUnpooled() driver.Conn {
+func (c extendedClient) ConnectUnpooled() driver.Conn {
 	c.recordEvent("connect unpooled")
 	return c.Connect()
 }
 
-func (c fullClient) Interrupt() {
+func (c extendedClient) Interrupt() {
 	c.recordEvent("interrupt")
 	select {
 	case c.f.interrupts <- struct{}{}:
@@ -214,7 +214,7 @@ func (c fullClient) Interrupt() {
 	}
 }
 
-func (c fullClient) FindPeer(ctx context.Context) (string, error) {
+func (c extendedClient) FindPeer(ctx context.Context) (string, error) {
 	conn := fakeConn{client: c.fakeClient, server: c.f.nextServer()}
 	return conn.server.runID, conn.execute(ctx, []fakeEvent{{name: "find peer"}}).Err
 }

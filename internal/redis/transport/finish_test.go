@@ -10,7 +10,8 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-// All cases but the first two need the bookkeeping in handleResultLocked, so the fast path must decline them.
+// Each call gets a granted result. All cases but the first two need the bookkeeping in handleResultLocked, so the fast
+// path must decline them.
 func TestFastPathTakesOnlyPlainGrants(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {

@@ -193,6 +193,7 @@ func TestLayoutConflictOnHashSlotStopsNewLocksOnAllNodes(t *testing.T) {
 	}
 }
 
+// CanGuard checks whether the server supports the restart guard. "none" means that it returns no error.
 func TestCanGuardKeepsOnlyAConnectionThatWorks(t *testing.T) {
 	t.Parallel()
 	runWithFakes(t, "", func(f *fakeFixture) {

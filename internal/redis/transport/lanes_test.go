@@ -9,8 +9,8 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-// A lane (see proxy_test.go) must eventually be closed even while its Router is resting. Otherwise the sweep timer
-// would keep the Router from being garbage collected.
+// A lane is an extra client that the Router opens after a timeout behind a proxy. It must eventually be closed even
+// while the Router is suspended by Rest. Otherwise the sweep timer would keep the Router from being garbage collected.
 func TestRestingRouterClosesItsLanes(t *testing.T) {
 	t.Parallel()
 	runSimulated(t, func(f *nodeFixture) {

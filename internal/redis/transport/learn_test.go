@@ -110,7 +110,8 @@ func TestPeriodicCheckCallbacks(t *testing.T) {
 }
 
 // R19: a whole quarantine may pass while a client is partitioned, and its long locks must then be verified. So the
-// periodic check reports a new epoch even if a handshake saw it first.
+// periodic check reports a new epoch even if a handshake saw it first. The fake's initial epoch has the token floor 7,
+// so 8 identifies a new one.
 func TestNewEpochAtAHandshakeIsLeftToThePeriodicCheck(t *testing.T) {
 	t.Parallel()
 	runWithFakes(t, "guard watching", func(f *fakeFixture) {
@@ -216,6 +217,8 @@ func TestGrantAboveMaxTTLRefreshesMaxTTL(t *testing.T) {
 	}
 }
 
+// admit is the server's status at the handshake, and watches are its replies to the checks that follow Rejoin. "behind"
+// means that the quarantine is over but a catch-up is needed, and "new" that the server has no valid epoch.
 func TestRejoinChecksOnlyANodeThatDoesNotVote(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -246,7 +249,8 @@ func TestRejoinChecksOnlyANodeThatDoesNotVote(t *testing.T) {
 	}
 }
 
-// A wrong MaxTTL on an empty node could shut other clients out, so the node must not guess it.
+// A wrong MaxTTL on an empty node could shut other clients out, so the node must not guess it. An epoch is the restart
+// guard's record on a server. The handshake ("admit") creates one on an empty server only with ExpectEpoch.
 func TestEmptyServerGetsAnEpochOnlyWhenTheMaxTTLIsKnown(t *testing.T) {
 	t.Parallel()
 	runWithFakes(t, "guard peer", func(f *fakeFixture) {

@@ -104,6 +104,8 @@ func TestOrderAndSizeOfBatches(t *testing.T) {
 	}
 }
 
+// A bundle is one ExtendMany for several locks. Two bundles that each fill a batch are queued behind 40 fence requests.
+// Each of the two resulting batches has one bundle and up to 32 of those requests.
 func TestLargeBundlesFillABatchButLeaveRoomForOtherCalls(t *testing.T) {
 	t.Parallel()
 	runWithFakes(t, "", func(f *fakeFixture) {

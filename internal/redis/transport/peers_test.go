@@ -87,7 +87,8 @@ func TestMessagesFromAnotherNodesServerAreIgnored(t *testing.T) {
 	})
 }
 
-// When the node moves to another server, its subscription is closed and reopened there.
+// When the node moves to another server, its subscription is closed and reopened there. "silence" publishes a marker on
+// the new server and checks that it is the next message received.
 func TestSubscriptionMoves(t *testing.T) {
 	t.Parallel()
 	runWithTwoPeers(t, func(a, b *nodeFixture) {

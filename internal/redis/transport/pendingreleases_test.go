@@ -22,6 +22,8 @@ func (f *fakeFixture) fillPendingReleases() {
 	f.t.Cleanup(func() { f.withLock(func() { f.ledger.AbandonAll(time.Now()) }) })
 }
 
+// The ledger of releases to retry is full, so a failed release is reported as abandoned unless its TTL exceeds a
+// minute. "owing" means that the ledger is not empty.
 func TestFullLedgerAbandonsReleaseUnlessLockIsLong(t *testing.T) {
 	t.Parallel()
 	runWithFakes(t, "", func(f *fakeFixture) {

@@ -25,22 +25,23 @@ func runBehindProxy(t *testing.T, settings string, test func(f *fakeFixture)) {
 	})
 }
 
-// startLanes causes a timeout, after which the Router uses lanes.
-func (f *fakeFixture) startLanes() {
+// timeOutToStartLanes causes a timeout, after which the Router uses lanes.
+func (f *fakeFixture) timeOutToStartLanes() {
 	f.t.Helper()
 	f.run("fence hung mine -> unknown timeout")
 	f.run("sleep 1ms")
 	f.clearEvents()
 }
 
-// After a timeout, a slow key keeps lane 1 busy while other keys share lane 2. The Router returns to its own client (0)
-// after 30 seconds, and opens new lanes after the next timeout.
+// A lane is an extra client that serves one key at a time behind a proxy. After a timeout, a slow key keeps lane 1 busy
+// while other keys share lane 2. The Router returns to its own client (0) after 30 seconds, and opens new lanes after
+// the next timeout.
 func TestLanesServeOneKeyAtATimeAfterTimeout(t *testing.T) {
 	t.Parallel()
 	runBehindProxy(t, "", func(f *fakeFixture) {
 		f.run("extend k mine -> granted")
 		f.requireEventClients("extend", 0)
-		f.startLanes()
+		f.timeOutToStartLanes()
 		f.master.delayReplies("slow", 30*time.Millisecond)
 		f.run("2x & extend slow mine -> granted")
 		f.run("extend k mine -> granted after=0s")
@@ -61,19 +62,19 @@ func TestLanesServeOneKeyAtATimeAfterTimeout(t *testing.T) {
 		f.requireEventClients("extend", 0)
 
 		f.run("sleep 5s")
-		f.startLanes()
+		f.timeOutToStartLanes()
 		f.run("extend k mine -> granted")
 		f.requireEventClients("extend", 3)
 		f.run("sleep 32s")
 		require.Equal(f.t, "open clients after the second timeout", f.openClients.Load(), 1)
-		f.startLanes()
+		f.timeOutToStartLanes()
 		f.router.Close()
 		f.run("extend k mine -> unknown closed unsent")
 	})
 }
 
-// Requests stay on the node's own client (0) if the server is not a proxy, if the client cannot be duplicated, or if
-// the failure is not a timeout.
+// A lane is an extra client that serves one key at a time behind a proxy. Requests stay on the node's own client (0) if
+// the server is not a proxy, if the client cannot be duplicated, or if the failure is not a timeout.
 func TestOnlyUnresponsiveProxyGetsLanes(t *testing.T) {
 	t.Parallel()
 	staysOnItsClient := func(f *fakeFixture) {
@@ -93,12 +94,13 @@ func TestOnlyUnresponsiveProxyGetsLanes(t *testing.T) {
 	})
 }
 
-// Acquires may occupy only half of the lanes. Extensions and releases may use the rest.
+// A lane is an extra client that serves one key at a time behind a proxy. Acquires may occupy only half of the lanes.
+// Extensions and releases may use the rest.
 func TestHalfOfTheLanesAreKeptForHeldLocks(t *testing.T) {
 	t.Parallel()
 	for settings, limit := range map[string]int{"pooled": maxPooledLanes, "": maxLanes} {
 		runBehindProxy(t, settings, func(f *fakeFixture) {
-			f.startLanes()
+			f.timeOutToStartLanes()
 			for _, op := range []string{"acquire", "extend", "release"} {
 				f.master.delayReplies(op, nodeTimeout/2)
 			}
@@ -112,10 +114,12 @@ func TestHalfOfTheLanesAreKeptForHeldLocks(t *testing.T) {
 	}
 }
 
+// A lane is an extra client that serves one key at a time behind a proxy. Lane 1 times out on the key "hung", so only
+// lane 2 and the node's own client stay open.
 func TestFailedLaneIsNotReusedAndIsClosed(t *testing.T) {
 	t.Parallel()
 	runBehindProxy(t, "", func(f *fakeFixture) {
-		f.startLanes()
+		f.timeOutToStartLanes()
 		f.run("extend hung mine -> unknown timeout")
 		f.run("sleep 1ms")
 		f.run("extend k mine -> granted")
@@ -125,11 +129,13 @@ func TestFailedLaneIsNotReusedAndIsClosed(t *testing.T) {
 	})
 }
 
-// Only the first lane that hangs is reported as down. It stays open until its key responds again.
+// A lane is an extra client that serves one key at a time behind a proxy. "told" lists new status reports, where
+// "votes" means recovered. Only the first lane that hangs is reported as down. It stays open until its key responds
+// again.
 func TestHungLanesAreReportedAsOneOutage(t *testing.T) {
 	t.Parallel()
 	runBehindProxy(t, "", func(f *fakeFixture) {
-		f.startLanes()
+		f.timeOutToStartLanes()
 		f.hangUntilCircuitOpens("hung")
 		f.run(`told -> timeout "the proxy, or a server behind it"`)
 		f.hangUntilCircuitOpens("brief")
@@ -183,7 +189,7 @@ func TestRequestsThatNeedTheirKeysOnOneServer(t *testing.T) {
 
 func TestOnlyBestEffortAcceptsProxyThatClosesOnInfo(t *testing.T) {
 	t.Parallel()
-	runWithFakes(t, "besteffort client=full tls", func(f *fakeFixture) {
+	runWithFakes(t, "besteffort client=extended tls", func(f *fakeFixture) {
 		f.master.stubReplies("info server", servercheck.ErrClosesOnInfo)
 		f.run("check -> none")
 		f.requireEventCount("omit hello", 1)
@@ -193,7 +199,7 @@ func TestOnlyBestEffortAcceptsProxyThatClosesOnInfo(t *testing.T) {
 		require.Equal(f.t, "the error, which needs no advice on TLS", got.err.Error(), "EOF")
 		f.requireEventCount("info server", 1)
 	})
-	runWithFakes(t, "client=full", func(f *fakeFixture) {
+	runWithFakes(t, "client=extended", func(f *fakeFixture) {
 		f.master.stubReplies("info server", servercheck.ErrClosesOnInfo)
 		f.run("check -> config")
 	})

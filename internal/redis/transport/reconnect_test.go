@@ -150,8 +150,8 @@ func TestUnansweredHandshakeIsHedged(t *testing.T) {
 		{"", "0s 500ms 1s", false},
 		{"timeout=300ms", "0s 900ms", false},
 		{"tls", "0s", true},
-		{"tls client=full", "0s", false},
-		{"tls client=full", "0s 500ms 500ms", true},
+		{"tls client=extended", "0s", false},
+		{"tls client=extended", "0s 500ms 500ms", true},
 	} {
 		runWithFakes(t, c.settings+" stall=4s", func(f *fakeFixture) {
 			f.master.delayReplies("info server", forever)
@@ -184,10 +184,10 @@ func TestHandshakeThatEndsAfterItsHedgeIsClosed(t *testing.T) {
 func TestReconnectNowIsRateLimited(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ settings, hungCommand, connectTimes, actionTimes string }{
-		{"client=full stall=4s", "extend", "100ms", "100ms 600ms"}, // A batch is repeated only once.
-		{"client=full stall=4s", "info server", "0s 100ms 500ms 600ms", "100ms 600ms"},
+		{"client=extended stall=4s", "extend", "100ms", "100ms 600ms"}, // A batch is repeated only once.
+		{"client=extended stall=4s", "info server", "0s 100ms 500ms 600ms", "100ms 600ms"},
 		{"stall=4s", "extend", "100ms", ""}, // The batch fails, and the call behind it connects.
-		{"client=full stall=4s", "nothing", "", ""},
+		{"client=extended stall=4s", "nothing", "", ""},
 	} {
 		runWithFakes(t, c.settings+" sentinel", func(f *fakeFixture) {
 			if c.hungCommand != "info server" {
@@ -206,7 +206,7 @@ func TestReconnectNowIsRateLimited(t *testing.T) {
 			f.requireEventTimes("allow handshake", c.actionTimes)
 		})
 	}
-	runWithFakes(t, "client=full", func(f *fakeFixture) {
+	runWithFakes(t, "client=extended", func(f *fakeFixture) {
 		f.openCircuit(syscall.ECONNREFUSED)
 		f.ReconnectNow()
 		f.requireEventTimes("connect", "0s")

@@ -15,6 +15,8 @@ func (f *fakeFixture) requireRestResult(wantRests bool) {
 	require.Equal(f.t, "Rest", f.Rest(func() { f.recordEvent(fakeEvent{name: "wake"}) }), wantRests)
 }
 
+// Rest suspends an idle node: it closes its connections and stops its goroutines. The next request wakes the node and
+// restarts the periodic check ("watch"). Rest fails on a closed node.
 func TestNodeThatRestsDoesNothingUntilItsNextRequest(t *testing.T) {
 	t.Parallel()
 	runWithFakes(t, "guard watching", func(f *fakeFixture) {
@@ -35,8 +37,9 @@ func TestNodeThatRestsDoesNothingUntilItsNextRequest(t *testing.T) {
 	})
 }
 
-// A closed Sentinel client cannot find the master again, so its node keeps the connection while resting. A node with a
-// closed client grants nothing, so it does not resume the periodic check.
+// Rest suspends an idle node until its next request. A closed Sentinel client cannot find the master again, so its node
+// keeps the connection while resting. A node with a closed client grants nothing, so it does not resume the periodic
+// check.
 func TestRestOfANodeWhoseClientIsClosed(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -58,7 +61,8 @@ func TestRestOfANodeWhoseClientIsClosed(t *testing.T) {
 	}
 }
 
-// A Rest that fails also pauses the periodic checks, which could otherwise keep the node busy indefinitely.
+// Rest, which suspends an idle node, fails while a request is in flight. A Rest that fails also pauses the periodic
+// checks, which could otherwise keep the node busy indefinitely.
 func TestRequestInFlightPreventsRest(t *testing.T) {
 	t.Parallel()
 	runWithFakes(t, "guard watching", func(f *fakeFixture) {
@@ -79,7 +83,8 @@ func TestRequestInFlightPreventsRest(t *testing.T) {
 	})
 }
 
-// A server that is permanently down must not keep a Locker alive.
+// A server that is permanently down must not keep a Locker alive. Rest, which suspends an idle node, therefore succeeds
+// despite a pending release once the key's TTL has passed.
 func TestNodeThatIsDownRestsOnceItsKeysHaveExpired(t *testing.T) {
 	t.Parallel()
 	runWithFakes(t, "besteffort", func(f *fakeFixture) {

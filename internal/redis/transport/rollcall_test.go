@@ -30,8 +30,9 @@ func (f *fakeFixture) stubQuarantine(states ...wire.RollCallState) {
 	f.master.stubReplies("end", rollCallReply(wire.RollCallProven))
 }
 
-// The node polls with "begin" every 500 ms until the slot votes. It performs one roll call when its turn comes, and
-// reports the result with "end".
+// A roll call queries all cluster members so that a hash slot's quarantine need not include the failover lag. The
+// stubbed states are the successive replies to "begin". The node polls with "begin" every 500 ms until the slot votes.
+// It performs one roll call when its turn comes, and reports the result with "end".
 func TestHashSlotQuarantineIsPolledUntilItEnds(t *testing.T) {
 	t.Parallel()
 	for _, settings := range []string{"guard client=slot", "guard client=slot nocallbacks"} {
@@ -58,8 +59,9 @@ func TestHashSlotQuarantineIsPolledUntilItEnds(t *testing.T) {
 	}
 }
 
-// Each row makes one step of the roll call fail, and gives the state after 900 ms. The periodic check at 1 s then
-// completes the roll call.
+// A roll call queries all cluster members so that a hash slot's quarantine need not include the failover lag. Its
+// script starts it with "begin" and reports success with "end". Each row makes one step of the roll call fail, and
+// gives the state after 900 ms. The periodic check at 1 s then completes the roll call.
 func TestPeriodicCheckRetriesFailedRollCall(t *testing.T) {
 	t.Parallel()
 	const withUnreachableMember = singleMemberCluster + "\nother 127.0.0.1:3@4 slave me 0 0 1 connected"
@@ -93,6 +95,9 @@ func TestPeriodicCheckRetriesFailedRollCall(t *testing.T) {
 	}
 }
 
+// A roll call queries all cluster members so that a hash slot's quarantine need not include the failover lag. None
+// begins if the client cannot query the members, the server reports RollCallOff, the restart guard is off, or the node
+// is not a hash slot.
 func TestFullLagIsExpectedWithoutRollCall(t *testing.T) {
 	t.Parallel()
 	for settings, state := range map[string]wire.RollCallState{

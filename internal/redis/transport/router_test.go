@@ -211,6 +211,8 @@ func TestErrorOfNewShardIsPermanentOnlyIfNoShardHasWorked(t *testing.T) {
 	}
 }
 
+// The keys "a" and "b" have separate shards, and "unknown" uses the Router's own node. In the last case, ReconnectNow
+// probes the failed shard ("script with keys") right after the three 100 ms timeouts that opened its circuit.
 func TestRouterMethodsCoverAllShards(t *testing.T) {
 	t.Parallel()
 	for _, key := range []string{"a", "b", "unknown"} {

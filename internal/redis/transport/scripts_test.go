@@ -64,7 +64,8 @@ func TestQueuedWriterBlocksOnlyLaterReaders(t *testing.T) {
 	})
 }
 
-// A poll may carry more queue entries than Lua can pass to one Redis command.
+// A poll may carry more queue entries than Lua can pass to one Redis command. Each entry has the form value@ticket. The
+// first poll adds the entries, and the second removes them.
 func TestPollWithManyQueueEntries(t *testing.T) {
 	t.Parallel()
 	runSimulatedAndReal(t, func(f *nodeFixture) {

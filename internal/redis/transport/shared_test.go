@@ -34,8 +34,8 @@ func (f *nodeFixture) pauseWithBatchInFlight() {
 	f.run("sleep 1ms")
 }
 
-// Behind a long queue, a repair is sent as a plain extension, which is refused here. The node must make that change on
-// a copy, because other nodes share the request.
+// A repair is an extension that also restores a missing key. Behind a long queue, a repair is sent as a plain
+// extension, which is refused here. The node must make that change on a copy, because other nodes share the request.
 func TestLongQueueLeavesASharedRepairUnchanged(t *testing.T) {
 	t.Parallel()
 	runSimulated(t, func(f *nodeFixture) {
@@ -49,7 +49,8 @@ func TestLongQueueLeavesASharedRepairUnchanged(t *testing.T) {
 	})
 }
 
-// The 200 ms spent in the queue are deducted from the placeholder's TTL, on a copy of the shared request.
+// An Expire releases a lock but leaves a placeholder that blocks the key until MinHold ends. The 200 ms spent in the
+// queue are deducted from the placeholder's TTL, on a copy of the shared request.
 func TestStallLeavesASharedExpireUnchanged(t *testing.T) {
 	t.Parallel()
 	runSimulated(t, func(f *nodeFixture) {
@@ -66,7 +67,8 @@ func TestStallLeavesASharedExpireUnchanged(t *testing.T) {
 	})
 }
 
-// A call may wait in the queue, and again for a handshake. Counting the first wait twice would end a MinHold early.
+// Time spent waiting is deducted from the TTL of the placeholder, which blocks a released key until MinHold ends. A
+// call may wait in the queue, and again for a handshake. Counting the first wait twice would end a MinHold early.
 func TestStallIsDiscountedOnce(t *testing.T) {
 	t.Parallel()
 	runSimulated(t, func(f *nodeFixture) {

@@ -24,6 +24,8 @@ func (f *fakeFixture) deliverEcho() {
 	f.publish(protocol.EchoOf(&echoes[len(echoes)-1].req).Text)
 }
 
+// The delay between failed subscriptions doubles up to 2 s. "subscription" lists the state changes since its last use,
+// and "deaf" means that Listen returns false.
 func TestResubscribeBackoff(t *testing.T) {
 	t.Parallel()
 	runWithFakes(t, "", func(f *fakeFixture) {
@@ -43,6 +45,7 @@ func TestResubscribeBackoff(t *testing.T) {
 	})
 }
 
+// The handshake's trial PUBLISH fails, so Listen returns false ("deaf").
 func TestUserWithoutChannelPermissionsDoesNotSubscribe(t *testing.T) {
 	t.Parallel()
 	runWithFakes(t, "besteffort", func(f *fakeFixture) {
@@ -52,8 +55,8 @@ func TestUserWithoutChannelPermissionsDoesNotSubscribe(t *testing.T) {
 	})
 }
 
-// The same message is published before and after the echo, and only the second copy is delivered. Malformed text is
-// ignored.
+// The echo is a test message that a node publishes to verify its new subscription. The same message is published before
+// and after the echo, and only the second copy is delivered. Malformed text is ignored.
 func TestMessagesCountOnlyAfterTheEcho(t *testing.T) {
 	t.Parallel()
 	runWithFakes(t, "peer client=slot", func(f *fakeFixture) {
@@ -85,6 +88,8 @@ func TestMessagesCountOnlyAfterTheEcho(t *testing.T) {
 	})
 }
 
+// The echo is a test message that a node publishes to verify its new subscription. If it never arrives, the node
+// resends it every 250 ms and finally unsubscribes.
 func TestSubscriptionThatIsNotConfirmedEnds(t *testing.T) {
 	t.Parallel()
 	for settings, c := range map[string]struct{ echoes, end string }{
@@ -113,7 +118,7 @@ func TestSubscriptionThatIsNotConfirmedEnds(t *testing.T) {
 }
 
 // Another node takes ownership of the server before the echo arrives, so the subscription is closed without ever being
-// reported as up.
+// reported as up. The echo is a test message that a node publishes to verify its new subscription.
 func TestSubscriptionToTheServerOfAnotherNodeEnds(t *testing.T) {
 	t.Parallel()
 	runWithFakes(t, "peer", func(f *fakeFixture) {

@@ -12,6 +12,8 @@ import (
 // These tests cover, in simulated time, how a node finds the successor of its master after a failover. See
 // endpoint_test.go and testdata/sentinel.txt for real servers.
 
+// The master has one replica. For each combination of node settings, watches says whether the two periodic checks read
+// INFO replication, and warns whether OnReplicas is called.
 func TestWhichNodesWatchTheirReplicas(t *testing.T) {
 	t.Parallel()
 	for settings, c := range map[string]struct{ watches, warns bool }{
@@ -148,7 +150,7 @@ func TestSentinelIsFollowedByAddressesIfInfoIsDenied(t *testing.T) {
 		s.stubReplies("info replication", errNoPermission)
 		return s
 	}
-	runWithFakes(t, "besteffort sentinel watching client=full timeout=1s", func(f *fakeFixture) {
+	runWithFakes(t, "besteffort sentinel watching client=extended timeout=1s", func(f *fakeFixture) {
 		withoutInfo(f.master)
 		f.connectAndClearEvents()
 		f.run("sleep 3500ms")
@@ -162,7 +164,7 @@ func TestSentinelIsFollowedByAddressesIfInfoIsDenied(t *testing.T) {
 		f.requireEventTimes("connect", "7.2s")
 		f.requireCurrentServer(successor)
 	})
-	for _, settings := range []string{"besteffort sentinel", "sentinel client=full"} {
+	for _, settings := range []string{"besteffort sentinel", "sentinel client=extended"} {
 		runWithFakes(t, settings+" watching", func(f *fakeFixture) {
 			f.master.stubReplies("info server", "no identity")
 			f.connectAndClearEvents()
@@ -173,6 +175,8 @@ func TestSentinelIsFollowedByAddressesIfInfoIsDenied(t *testing.T) {
 	}
 }
 
+// A reply that suggests a failover or expired credentials closes the connection. The lists are the restart guard's
+// reasons for abstaining, such as a missing replica or a master that no replica has confirmed.
 func TestWhichRepliesCloseTheConnection(t *testing.T) {
 	t.Parallel()
 	const noReplicas errorReply = "NOREPLICAS Not enough good replicas to write."

@@ -55,7 +55,8 @@ func TestConnectionAfterAStall(t *testing.T) {
 	}
 }
 
-// The worker is abandoned during the handshake of its second connection. The probe must not begin a third.
+// The worker is abandoned during the handshake of its second connection. The probe must not begin a third. pretendTLS
+// disables hedged handshakes, which would add dials.
 func TestHandshakeOutlastsItsWorker(t *testing.T) {
 	t.Parallel()
 	runSimulated(t, func(f *nodeFixture) {

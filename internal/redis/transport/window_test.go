@@ -45,6 +45,7 @@ func (h *slowHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.Pro
 	}
 }
 
+// A go-redis hook delays the acquire by 10 ms before it is sent. The release must wait for it, so both take 50 ms.
 func TestBatchDoesNotOvertakeOneInASlowHook(t *testing.T) {
 	t.Parallel()
 	runSimulated(t, func(f *nodeFixture) {
@@ -58,6 +59,7 @@ func TestBatchDoesNotOvertakeOneInASlowHook(t *testing.T) {
 	})
 }
 
+// A go-redis hook delays the acquire's reply by 10 ms. The release, sent 1 ms later, must not be answered before it.
 func TestRepliesAreDeliveredInOrderDespiteASlowHook(t *testing.T) {
 	t.Parallel()
 	runSimulated(t, func(f *nodeFixture) {

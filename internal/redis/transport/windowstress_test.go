@@ -54,7 +54,7 @@ func TestWindowUnderFaults(t *testing.T) {
 			// These delays give round trips on both sides of driver.DirectWait.
 			runSimulated(t, func(f *nodeFixture) {
 				w := newWindowStress(seed, 0, 4*time.Millisecond)
-				w.nodeFixture = f.newDirectSendNode(settings, "1ms")
+				w.nodeFixture = f.newDirectSendNode(settings, "1ms" /* one-way delay */)
 				w.runWorkload()
 			})
 		})

@@ -20,8 +20,8 @@ func assertEqual[T comparable](t *testing.T, what string, got, want T) {
 	}
 }
 
-// assertProbeDelay checks the time until the next probe, which jitter may shorten by up to half.
-func assertProbeDelay(t *testing.T, b *Breaker, now time.Time, want time.Duration) {
+// assertJitteredProbeDelay checks the time until the next probe, which jitter may shorten by up to half.
+func assertJitteredProbeDelay(t *testing.T, b *Breaker, now time.Time, want time.Duration) {
 	t.Helper()
 	if got := b.NextProbe().Sub(now); got <= want/2 || got > want {
 		t.Errorf("probe delay: got %v, want between %v and %v", got, want/2, want)
@@ -77,7 +77,7 @@ func TestThreeStrayRepliesWithinASecondOpenTheCircuit(t *testing.T) {
 		}
 		assertEqual(t, "IsOpen with an interval of "+interval.String(), b.IsOpen(), wantOpen)
 		if wantOpen {
-			assertProbeDelay(t, &b, now, MaxProbeDelay)
+			assertJitteredProbeDelay(t, &b, now, MaxProbeDelay)
 		}
 	}
 }
@@ -100,13 +100,14 @@ func TestProbeDelayDoublesUpToTheMaximum(t *testing.T) {
 	b := openBreaker(io.EOF)
 	now := start
 	for _, milliseconds := range []time.Duration{50, 100, 200, 400, 800, 1000, 1000} {
-		assertProbeDelay(t, b, now, milliseconds*time.Millisecond)
+		assertJitteredProbeDelay(t, b, now, milliseconds*time.Millisecond)
 		began := b.NextProbe()
 		now = began.Add(time.Second)
 		b.RecordFailedProbe(began, now)
 	}
 }
 
+// Afterwards the normal backoff applies, which two failed probes have doubled twice.
 func TestUrgentProbesKeepAFixedRateUntilTheUrgencyExpires(t *testing.T) {
 	b := openBreaker(syscall.ECONNREFUSED)
 	b.RecordFailedProbe(start, start.Add(time.Millisecond))
@@ -117,7 +118,7 @@ func TestUrgentProbesKeepAFixedRateUntilTheUrgencyExpires(t *testing.T) {
 
 	now = now.Add(urgencyDuration)
 	b.RecordFailedProbe(now, now)
-	assertProbeDelay(t, b, now, 4*minProbeDelay)
+	assertJitteredProbeDelay(t, b, now, 4*minProbeDelay)
 }
 
 // pauseAfterLongOutage returns the pause after the tenth failed probe, once urgent probing has been requested.

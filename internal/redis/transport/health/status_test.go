@@ -31,6 +31,8 @@ func TestRepeatedReplicaErrorIsReportedOnce(t *testing.T) {
 	}
 }
 
+// A granted Settle normally completes a node's catch-up, and is reported as recovery (nil). With ProbeBeforeCopy it
+// only asks whether the node is ready for long locks to be copied, so the node still does not vote.
 func TestProbeBeforeACopyDoesNotEndTheQuarantine(t *testing.T) {
 	var reports []error
 	r := StatusReporter{Report: func(err error) { reports = append(reports, err) }}

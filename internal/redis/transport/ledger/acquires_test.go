@@ -43,6 +43,7 @@ func TestSecondCallForAValueLeavesTheFirstTracked(t *testing.T) {
 	require.Equal(t, "is the only request", isOnlyRequest, false)
 }
 
+// The unanswered first copy may still reach the server and set the key again, so even a successful release is retried.
 func TestFirstCopyOfAResentAcquireOutlivesItsCall(t *testing.T) {
 	l := New[call]()
 	c := track(l, acquireOf("a"))

@@ -59,6 +59,8 @@ func TestRetryIsNotSentDirectly(t *testing.T) {
 	require.Equal(t, "direct", protocol.AllowsDirectSend(mustStartOnlyRetry(t, l, start)), false)
 }
 
+// An Expire releases a lock but leaves a placeholder that blocks the key until MinHold ends. A retry gets the remainder
+// of the 5 s, but at least 1 ms.
 func TestRetryDoesNotProlongAPlaceholder(t *testing.T) {
 	for elapsed, want := range map[time.Duration]time.Duration{
 		2 * time.Second: 3 * time.Second,

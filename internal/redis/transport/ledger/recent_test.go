@@ -9,6 +9,8 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
+// Remember records which server confirmed a release, and Review is given the current server. A release that another
+// server confirmed may have been lost, so it becomes due again.
 func TestFailoverRetriesTheReleasesOfTheOldMasterOnce(t *testing.T) {
 	l := New[call]()
 	l.Remember(releaseOf("a"), "old master", start)
@@ -27,6 +29,8 @@ func TestFailoverRetriesTheReleasesOfTheOldMasterOnce(t *testing.T) {
 	require.Equal(t, "a release is due again", anyIsDue, false)
 }
 
+// An Expire releases a lock but leaves a placeholder that blocks the key until MinHold ends. Review finds a new master
+// one minute into a MinHold of an hour.
 func TestFailoverRestoresThePlaceholderForItsRemainingTime(t *testing.T) {
 	l := New[call]()
 	l.Remember(expireOf("a", time.Hour), "old master", start)
@@ -37,6 +41,8 @@ func TestFailoverRestoresThePlaceholderForItsRemainingTime(t *testing.T) {
 	require.Equal(t, "placeholder TTL", protocol.ExpireOf(retry).PlaceholderTTL, 59*time.Minute)
 }
 
+// Remember records which server confirmed a release, and Review is given the current server. Its second argument is the
+// time before which that server's releases count as replicated.
 func TestReviewForgetsOnlyReplicatedReleases(t *testing.T) {
 	l := New[call]()
 	now := start.Add(time.Second)
@@ -59,6 +65,7 @@ func TestRememberDropsTheOldestReleaseAtTheLimit(t *testing.T) {
 	require.Equal(t, "oldest release is pending", l.HasPendingRelease("0"), false)
 }
 
+// After a failover, the old master's release needs a retry. The ledger has no room for it, so it is abandoned.
 func TestReviewReturnsReleasesThatDoNotFit(t *testing.T) {
 	l := newFullLedger()
 	l.Remember(releaseOf("a"), "old master", start)

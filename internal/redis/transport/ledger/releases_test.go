@@ -93,6 +93,8 @@ func TestOutcomeOfAnAnsweredRelease(t *testing.T) {
 	}
 }
 
+// A release that finds no key is retried while its unanswered acquire may still arrive: for the TTL, but at most 15
+// minutes. After an error the key may exist, so retries last for a whole TTL from the release.
 func TestRetriesOfAnAnsweredReleaseEnd(t *testing.T) {
 	// The lock may have been renewed between its unanswered acquire and its release.
 	const heldFor = 30 * time.Second

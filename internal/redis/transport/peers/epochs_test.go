@@ -56,8 +56,7 @@ func assertAfterReports[T comparable](t *testing.T, query func(f *fleet) T, want
 	}
 }
 
-// In this and the following tables, each key is a sequence of pauses and reports. A report has the form
-// node:state[:MaxTTL], with a default MaxTTL of one minute.
+// Each key is a sequence of pauses and reports of the form node:state[:MaxTTL]. The default MaxTTL is one minute.
 func TestMaxTTLIsThatOfTheLastVoterOrElseTheLongest(t *testing.T) {
 	assertAfterReports(t, (*fleet).MaxTTL, map[string]time.Duration{
 		"a:empty":                     0,
@@ -70,7 +69,8 @@ func TestMaxTTLIsThatOfTheLastVoterOrElseTheLongest(t *testing.T) {
 	})
 }
 
-// If all nodes lose their data, only clients know how long the locks may live.
+// If all nodes lose their data, only clients know how long the locks may live. Each key is a sequence of pauses and
+// reports of the form node:state[:MaxTTL]. The default MaxTTL is one minute.
 func TestLongestTTLIsForgottenOnlyWhenANewerReportOutlivesIt(t *testing.T) {
 	assertAfterReports(t, (*fleet).LongestTTL, map[string]time.Duration{
 		"a:votes b:votes:5s":     time.Minute,
@@ -81,6 +81,8 @@ func TestLongestTTLIsForgottenOnlyWhenANewerReportOutlivesIt(t *testing.T) {
 	})
 }
 
+// In a fleet of three nodes, a report counts towards the majority for two seconds. Each key is a sequence of node:state
+// reports and optional pauses.
 func TestMajorityCountsOnlyRecentVoters(t *testing.T) {
 	assertAfterReports(t, func(f *fleet) bool { return f.MajorityIsMissing(3) }, map[string]bool{
 		"a:votes b:abstains":     true,
@@ -89,6 +91,8 @@ func TestMajorityCountsOnlyRecentVoters(t *testing.T) {
 	})
 }
 
+// A MaxTTL can be chosen once three of the four nodes were found empty, or any node has reported its MaxTTL, as an
+// abstaining node does. Each key is a sequence of node:state reports and optional pauses.
 func TestClientChoosesAMaxTTLOnlyIfMostNodesAreEmpty(t *testing.T) {
 	assertAfterReports(t, func(f *fleet) bool { return f.CanChooseMaxTTL(4) }, map[string]bool{
 		"":                        false,
@@ -98,6 +102,8 @@ func TestClientChoosesAMaxTTLOnlyIfMostNodesAreEmpty(t *testing.T) {
 	})
 }
 
+// Node a, one of four, needs to rejoin if it abstains, or if it is empty while a majority votes. Each key is a sequence
+// of node:state reports and optional pauses.
 func TestEmptyNodeRejoinsOnlyAFleetThatVotes(t *testing.T) {
 	assertAfterReports(t, func(f *fleet) bool { return f.NeedsRejoin(&f.members[0], 4) }, map[string]bool{
 		"a:votes":                            false,
@@ -108,6 +114,8 @@ func TestEmptyNodeRejoinsOnlyAFleetThatVotes(t *testing.T) {
 	})
 }
 
+// The age of a new fleet counts from when both of its nodes have reported. A node shows earlier use if it votes in its
+// first report, or stops voting. Each key is a sequence of node:state reports and optional pauses.
 func TestFleetIsNewUntilANodeShowsThatItWasInUse(t *testing.T) {
 	const notNew = time.Duration(-1)
 	age := func(f *fleet) time.Duration {
@@ -128,6 +136,7 @@ func TestFleetIsNewUntilANodeShowsThatItWasInUse(t *testing.T) {
 	})
 }
 
+// A layout conflict means that a server has rejected the client's node count.
 func TestOnlyTheNodeThatRefusedLastEndsALayoutConflict(t *testing.T) {
 	var conflict LayoutConflict
 	first, second := new(Member), new(Member)

@@ -68,6 +68,8 @@ func TestWhenAnotherNodeGetsAServer(t *testing.T) {
 	}
 }
 
+// A node discards votes on requests older than the time that Bind returns. That time stays zero if no other node has
+// used the server in between.
 func TestNodeThatGetsItsOwnServerBackKeepsItsVotes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		group := NewGroup()

@@ -84,6 +84,7 @@ func kindOfCommand(words []any) string {
 	return words[0].(string)
 }
 
+// Two releases share one command, so its result must be a list of exactly two elements.
 func TestResultOfTheWrongShapeIsAnErrorForEachRequest(t *testing.T) {
 	t.Parallel()
 	req := protocol.Release{Key: "k", Value: "mine"}.Request()
@@ -121,6 +122,7 @@ func TestResultOfALoadCommandIsSkipped(t *testing.T) {
 	assertEqual(t, "script is loaded", p.LoadedScripts.isLoaded[protocol.OpPass].Load(), true)
 }
 
+// Without ReusesWords, a client may keep a command's arguments: encoding the next pipeline must not overwrite them.
 func TestCommandsMayBeRetainedUnlessWordsAreReused(t *testing.T) {
 	p := newPipeline()
 	commands, _ := p.Encode(entriesOf(releaseOf("a")), p.FirstEncoding())
@@ -135,6 +137,8 @@ type clientWithReceipts struct{ driver.Client }
 
 func (clientWithReceipts) CarriesReceipts() {}
 
+// A receipt is a command's last argument, which its script returns with the result. A reply without the right receipt
+// may belong to another command, and becomes ErrStrayReply.
 func TestResultCountsOnlyWithTheReceiptOfItsCommand(t *testing.T) {
 	p := newPipeline()
 	p.Client = clientWithReceipts{}

@@ -18,7 +18,8 @@ func extendMany(repair bool, keys ...string) *protocol.Request {
 	return new(many.Request())
 }
 
-// The second run of a repair finds the value that the first has set, which must not count as a vote (R12).
+// A repair is an extension that also restores a missing key. The result per lock is 1 if found and 2 if restored. The
+// second run of a repair finds the value that the first has set, which must not count as a vote (R12).
 func TestRepeatedExtendMany(t *testing.T) {
 	lost := wire.Result{Err: io.EOF}
 	restored := wire.Result{Value: []any{int64(1), int64(2)}}

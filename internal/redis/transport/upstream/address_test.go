@@ -22,7 +22,7 @@ func TestServerBelongsToOneNodeAtATime(t *testing.T) {
 		conn := first.mustConnect()
 
 		require.ErrorIs(t, second.connect(), nodeerror.ErrDuplicate)
-		first.requireReconnects()
+		first.requireReconnects( /* none */ )
 
 		conn.Close(false /* reusable */)
 		advanceClock(2 * nodeTimeout)
@@ -86,7 +86,7 @@ func TestChangeOfServerRetiresOldConnection(t *testing.T) {
 		f := newFixture(t, config{}, newMaster("a"))
 		f.mustConnect()
 		f.mustConnect()
-		f.requireReconnects()
+		f.requireReconnects( /* none */ )
 
 		f.client.routeTo(newMaster("b"))
 		f.mustConnect()

@@ -19,6 +19,8 @@ func newReplicatedMaster() *fakeRedis {
 	return newMaster("a").withReply("info replication", infoWithReplica)
 }
 
+// Master "a", which once took over from "predecessor", loses its replica. The node dials its address again, and moves
+// only if it finds a master other than these two.
 func TestEndpointFollowsOnlyASuccessor(t *testing.T) {
 	tests := []struct {
 		name         string
@@ -37,7 +39,7 @@ func TestEndpointFollowsOnlyASuccessor(t *testing.T) {
 			f.mustConnect()
 			f.client.routeTo(tt.nowAtAddress)
 			f.deliverReply(protocol.OpReadReplication, infoWithReplica)
-			f.requireReconnects()
+			f.requireReconnects( /* none */ )
 
 			f.deliverReply(protocol.OpReadReplication, infoWithoutReplica)
 
@@ -45,12 +47,13 @@ func TestEndpointFollowsOnlyASuccessor(t *testing.T) {
 				f.requireReconnects(NewSocket)
 				f.requireSubmitted(protocol.OpReadReplication)
 			} else {
-				f.requireReconnects()
+				f.requireReconnects( /* none */ )
 			}
 		})
 	}
 }
 
+// A replica that disappears may have been promoted, so periodic checks dial the address again to find the new master.
 func TestSearchForSuccessorIsRateLimitedAndEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t, config{options: Options{Rules: guarded}}, newReplicatedMaster())

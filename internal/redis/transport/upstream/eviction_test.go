@@ -33,7 +33,7 @@ func TestChangedEvictionPolicyRepeatsHandshake(t *testing.T) {
 
 		f.deliverReply(protocol.OpReadEvictionPolicy, evictingMemoryInfo)
 		f.deliverReply(protocol.OpReadEvictionPolicy, errBusy)
-		f.requireReconnects()
+		f.requireReconnects( /* none */ )
 
 		f.deliverReply(protocol.OpReadEvictionPolicy, "maxmemory_policy:allkeys-lru")
 		f.requireReconnects(NewHandshake)

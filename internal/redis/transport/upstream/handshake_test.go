@@ -25,7 +25,7 @@ func TestHandshakeAcceptsHealthyMaster(t *testing.T) {
 		require.Equal(t, "HasWorked", f.facts.HasWorked(), true)
 		require.Equal(t, "MaxTTL after the handshake", f.facts.MaxTTL(), fleetMaxTTL)
 		require.Equal(t, "open connections", f.client.openConns.Load(), 1)
-		f.requireReconnects()
+		f.requireReconnects( /* none */ )
 	})
 }
 

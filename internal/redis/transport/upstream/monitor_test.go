@@ -43,6 +43,7 @@ func TestRequestsOfPeriodicCheck(t *testing.T) {
 }
 
 // Bootstrap refuses a quarantined server, so a check must leave an empty server alone until locks are requested.
+// ExpectEpoch is the flag that quarantines an empty server.
 func TestCheckExpectsEpochOnlyAfterUseForLocks(t *testing.T) {
 	for _, used := range []bool{false, true} {
 		runInBubble(t, fmt.Sprint("used=", used), func(t *testing.T) {
@@ -58,6 +59,8 @@ func TestCheckExpectsEpochOnlyAfterUseForLocks(t *testing.T) {
 	}
 }
 
+// An epoch is the restart guard's record on a server. A different token floor (99) in the reply to a periodic check
+// identifies a new epoch.
 func TestCheckReportsNewEpochOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		newEpochs := 0

@@ -8,7 +8,8 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-// Each search opens a connection to the master, and a replica may be down for hours.
+// While a replica is missing, the node searches for a new master at growing intervals. Each search opens a connection
+// to the master, and a replica may be down for hours.
 func TestSearchesBehindSentinelSlowDown(t *testing.T) {
 	t.Parallel()
 	var state sentinel

@@ -45,6 +45,8 @@ func (s *subscriber) deliverEcho(vote quorum.Vote) {
 	synctest.Wait()
 }
 
+// The echo is a test message that a node publishes to verify its new subscription. A granted echo means that the server
+// counts a subscriber.
 func TestSubscriptionDeliversMessagesOnlyAfterEcho(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSubscriber(t)
@@ -64,7 +66,9 @@ func TestSubscriptionDeliversMessagesOnlyAfterEcho(t *testing.T) {
 	})
 }
 
-// A replica also receives the echo, so its arrival alone does not prove that the subscription leads to the master.
+// The echo is a test message that a node publishes to verify its new subscription. A server without a subscriber
+// refuses it. A replica also receives the echo, so its arrival alone does not prove that the subscription leads to the
+// master.
 func TestSubscriptionEndsIfServerHasNoSubscriber(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSubscriber(t)
@@ -74,6 +78,7 @@ func TestSubscriptionEndsIfServerHasNoSubscriber(t *testing.T) {
 	})
 }
 
+// The echo is a test message that a node publishes to verify its new subscription.
 func TestSubscriptionEndsIfEchoNeverArrives(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSubscriber(t)
