@@ -157,6 +157,7 @@ func TestForceUnlockDeletesALeftoverKeyOnAMinority(t *testing.T) {
 		c.mustHoldOnAllNodes()
 		c.assertNoError(c.ForceUnlock(background, "x"))
 		c.assertNoKeys()
+		c.assertEqual("foreign keys", c.nodesWithValue(foreignValue), "[]")
 	})
 }
 
