@@ -44,7 +44,7 @@ func TestAdmissionBacklogDoesNotDelayOtherCalls(t *testing.T) {
 	modelNodes(3, withoutObserver).run(t, func(c *client) {
 		const trip = 100 * ms
 		held := c.mustLock(c.Lock(background, "held"))
-		value := c.mustDetach(c.mustHoldOnAllNodes())
+		value := c.mustDetach(c.mustTryLockAndSleep())
 		c.setLinks(latency(trip/2, trip/2))
 		waitForCallers := c.startCallers(6000, func(name string) error {
 			if _, err := c.Lock(background, name); err != redlock.ErrClosed {

@@ -112,7 +112,7 @@ func TestFailOnNoQuorumKeepsWaitingForAHeldLock(t *testing.T) {
 		"lost polls":               func(c *client) { c.setLinks(dropOp(node.Poll, lostReply)) },
 	}
 	forEachCase(t, embeddedNodes(3), faults, func(c *client, begin func(*client)) {
-		held := c.newClient().mustHoldOnAllNodes()
+		held := c.newClient().mustTryLockAndSleep()
 		w := c.enqueueWaiter(failingFast(blockingLock))
 		begin(c)
 		time.Sleep(3 * sec)

@@ -147,8 +147,8 @@ func TestTryLockWithEverySubsetDown(t *testing.T) {
 func TestKeyPrefix(t *testing.T) {
 	modelNodes(3, redlock.WithKeyPrefix("lock:")).run(t, func(c *client) {
 		plain := c.newClient()
-		c.assertEqual("Name", c.mustHoldOnAllNodes().Name(), "x")
-		c.assertEqual("nodes", len(c.nodesWithValue(plain.mustHoldOnAllNodes().Value())), 3)
+		c.assertEqual("Name", c.mustTryLockAndSleep().Name(), "x")
+		c.assertEqual("nodes", len(c.nodesWithValue(plain.mustTryLockAndSleep().Value())), 3)
 		c.assertErrorIs(errOf(plain.TryLock(background, "lock:x")), redlock.ErrHeld)
 	})
 }

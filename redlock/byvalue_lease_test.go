@@ -21,7 +21,7 @@ func (c *client) extendFromNewClient(lock *redlock.Lock, d time.Duration) *clien
 type holdFunc func(*client, ...redlock.LockOption) *redlock.Lock
 
 // mustHoldAfterWaiting acquires "x" through the wait queue, so that Unlock hands it off to the next waiter. A lock
-// from mustHoldOnAllNodes is only released, and the waiter then acquires it from the nodes.
+// from mustTryLockAndSleep is only released, and the waiter then acquires it from the nodes.
 func (c *client) mustHoldAfterWaiting(opts ...redlock.LockOption) *redlock.Lock {
 	c.Helper()
 	previous := c.newDirectClient().mustAcquire(blockingLock)
@@ -31,7 +31,7 @@ func (c *client) mustHoldAfterWaiting(opts ...redlock.LockOption) *redlock.Lock 
 // holdersByUnlockKind maps the way in which a waiter gets the lock to the way in which its holder must acquire it.
 var holdersByUnlockKind = map[string]holdFunc{
 	"handoff":       (*client).mustHoldAfterWaiting,
-	"plain release": (*client).mustHoldOnAllNodes,
+	"plain release": (*client).mustTryLockAndSleep,
 }
 
 func TestLockThatExpiresLeavesTheExtensionOfAnotherLocker(t *testing.T) {
@@ -75,7 +75,7 @@ func TestUnlockAfterTheLeaseReleasesWhatAnotherLockerHasExtended(t *testing.T) {
 		if revocation {
 			c = c.newDirectClient(redlock.WithRevocation())
 		}
-		lock := c.mustHoldOnAllNodes(redlock.Lease(sec))
+		lock := c.mustTryLockAndSleep(redlock.Lease(sec))
 		c.extendFromNewClient(lock, time.Minute)
 		c.sleepUntil(2 * sec)
 		c.assertErrorIs(lock.Unlock(background), redlock.ErrLost)
@@ -87,7 +87,7 @@ func TestUnlockAfterTheLeaseReleasesWhatAnotherLockerHasExtended(t *testing.T) {
 // Extend and Release must go to the nodes, and Close must leave the keys alone.
 func TestCallsByValueAskTheNodesAboutALeaseThatIsJustOver(t *testing.T) {
 	overdue := func(c *client) *redlock.Lock {
-		lock := c.mustHoldOnAllNodes(redlock.Lease(5 * sec))
+		lock := c.mustTryLockAndSleep(redlock.Lease(5 * sec))
 		c.assertNoError(errOf(c.newClient().Extend(background, "x", lock.Value(), defaultTTL)))
 		c.suspendHost(6 * sec)
 		return lock
@@ -111,7 +111,7 @@ func TestCallsByValueAskTheNodesAboutALeaseThatIsJustOver(t *testing.T) {
 func TestExtensionThatFailsOnOneLockerIsRepeatedOnAnother(t *testing.T) {
 	embeddedNodes(3).run(t, func(c *client) {
 		c = c.newDirectClient()
-		lock := c.mustHoldOnAllNodes(redlock.Lease(2 * sec))
+		lock := c.mustTryLockAndSleep(redlock.Lease(2 * sec))
 		c.setServerLatency(50 * ms)
 		c.assertErrorIs(errOf(c.Extend(c.ctxWithTimeout(10*ms), "x", lock.Value(), time.Hour)),
 			context.DeadlineExceeded, errCustom)
@@ -138,7 +138,7 @@ func TestDroppedLockerLeavesTheExtensionOfAnotherLocker(t *testing.T) {
 
 func TestLeaseThatExpiresLeavesNothingLocked(t *testing.T) {
 	embeddedNodes(3).subtest(t, "a long one", func(c *client) {
-		_ = c.newDirectClient().mustHoldOnAllNodes(redlock.Lease(30 * sec)).Value()
+		_ = c.newDirectClient().mustTryLockAndSleep(redlock.Lease(30 * sec)).Value()
 		pending := c.newDirectClient().enqueueWaiter(blockingLock)
 		next := pending.waitForLock()
 		c.assertElapsedBetween(29*sec, 30*sec+100*ms)
@@ -162,12 +162,12 @@ func TestLeaseThatExpiresLeavesNothingLocked(t *testing.T) {
 	})
 	modelNodes(3).subtest(t, "a late grant", func(c *client) {
 		c.setLinks(blockSend(200*ms), node2)
-		_ = c.mustHoldOnAllNodes(redlock.Lease(sec)).Value()
+		_ = c.mustTryLockAndSleep(redlock.Lease(sec)).Value()
 		c.sleepUntil(sec)
-		c.unlockAndAssertClean(c.newClient().mustHoldOnAllNodes())
+		c.unlockAndAssertClean(c.newClient().mustTryLockAndSleep())
 	})
 	embeddedNodes(3).subtest(t, "a long extension without replies", func(c *client) {
-		lock := c.newDirectClient().mustHoldOnAllNodes(redlock.Lease(sec))
+		lock := c.newDirectClient().mustTryLockAndSleep(redlock.Lease(sec))
 		c.setServerLatency(50 * ms)
 		c.assertErrorIs(lock.ExtendFor(c.ctxWithTimeout(10*ms), time.Hour), context.DeadlineExceeded, errCustom)
 		c.sleepUntil(500 * ms)
@@ -177,7 +177,7 @@ func TestLeaseThatExpiresLeavesNothingLocked(t *testing.T) {
 	})
 	embeddedNodes(3).subtest(t, "a long extension that only a minority has", func(c *client) {
 		c = c.newDirectClient()
-		lock := c.mustHoldOnAllNodes(redlock.Lease(sec))
+		lock := c.mustTryLockAndSleep(redlock.Lease(sec))
 		c.deleteKey("x", node1, node2)
 		c.assertErrorIs(errOf(c.Extend(background, "x", lock.Value(), time.Hour)), redlock.ErrLost)
 		c.sleepUntil(sec)
@@ -185,9 +185,9 @@ func TestLeaseThatExpiresLeavesNothingLocked(t *testing.T) {
 	})
 	embeddedNodes(3).subtest(t, "Close before its end", func(c *client) {
 		c = c.newDirectClient()
-		_ = c.mustHoldOnAllNodes(redlock.Lease(time.Hour)).Value()
+		_ = c.mustTryLockAndSleep(redlock.Lease(time.Hour)).Value()
 		c.assertNoError(c.Close())
-		c.assertNoKeys()
+		c.assertNoOwnKeys()
 	})
 }
 

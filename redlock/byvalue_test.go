@@ -57,13 +57,13 @@ func TestStoredValueIsExtendedRepeatedlyAndReleased(t *testing.T) {
 
 func TestExpiredValueLeavesTheNextHolderAlone(t *testing.T) {
 	embeddedNodes(3).run(t, func(c *client) {
-		first := c.mustHoldOnAllNodes(redlock.Lease(sec))
+		first := c.mustTryLockAndSleep(redlock.Lease(sec))
 		value, _ := first.Detach()
 		c.assertNoError(errOf(c.Extend(background, "x", value, sec)))
 		c.sleepUntil(1100 * ms)
 		c.assertErrorIs(errOf(c.Extend(background, "x", value, defaultTTL)), redlock.ErrLost)
-		c.assertNoKeys()
-		next := c.mustHoldOnAllNodes(redlock.Lease(sec))
+		c.assertNoOwnKeys()
+		next := c.mustTryLockAndSleep(redlock.Lease(sec))
 		c.assertTokensIncrease(first, next)
 		c.assertErrorIs(errOf(c.Extend(background, "x", value, defaultTTL)), redlock.ErrLost)
 		c.assertErrorIs(c.Release(background, "x", value), redlock.ErrLost)
@@ -137,7 +137,7 @@ func TestStoredValueAndACancelledContext(t *testing.T) {
 		c.assertErrorIs(errOf(c.Extend(ctxCanceledAfter(0), "x", value, defaultTTL)), context.Canceled, errCustom)
 		c.assertEqual("extensions", c.broadcastCount(node.Extend), 0)
 		c.assertNoError(c.Release(ctxCanceledAfter(0), "x", value))
-		c.assertNoKeys()
+		c.assertNoOwnKeys()
 	})
 }
 
@@ -193,7 +193,7 @@ func TestLockThatWasMadeLongByValueOutlastsARollingRestart(t *testing.T) {
 
 func TestCallsByValueGoThroughALockOfTheSameLocker(t *testing.T) {
 	modelNodes(3).subtest(t, "Extend", func(c *client) {
-		lock := c.mustHoldOnAllNodes(redlock.Lease(sec))
+		lock := c.mustTryLockAndSleep(redlock.Lease(sec))
 		until, err := c.Extend(background, "x", lock.Value(), 5*sec)
 		c.assertNoError(err)
 		c.assertEqual("Until", lock.Until(), until)
@@ -205,7 +205,7 @@ func TestCallsByValueGoThroughALockOfTheSameLocker(t *testing.T) {
 		c.unlockAndAssertClean(lock)
 	})
 	modelNodes(3).subtest(t, "Release", func(c *client) {
-		lock := c.mustHoldOnAllNodes()
+		lock := c.mustTryLockAndSleep()
 		nested := c.mustLock(c.Lock(lock.Context(), "x", redlock.Reentrant()))
 		c.assertErrorIs(c.Release(background, "y", lock.Value()), redlock.ErrLost)
 		c.assertNoError(lock.Err())
@@ -218,7 +218,7 @@ func TestCallsByValueGoThroughALockOfTheSameLocker(t *testing.T) {
 		c.healAndAssertClean()
 	})
 	modelNodes(3).subtest(t, "a lost lock", func(c *client) {
-		lock := c.mustHoldOnAllNodes()
+		lock := c.mustTryLockAndSleep()
 		c.deleteKey("x", node1, node2)
 		c.assertErrorIs(errOf(c.Extend(background, "x", lock.Value(), defaultTTL)), redlock.ErrLost)
 		c.assertEndedWith(lock, redlock.ErrLost)
@@ -226,7 +226,7 @@ func TestCallsByValueGoThroughALockOfTheSameLocker(t *testing.T) {
 		c.healAndAssertClean()
 	})
 	embeddedNodes(3).subtest(t, "after a Downgrade", func(c *client) {
-		lock := c.mustHoldOnAllNodes()
+		lock := c.mustTryLockAndSleep()
 		writer := lock.Value()
 		c.assertNoError(lock.Downgrade(background))
 		c.assertErrorIs(c.Release(background, "x", writer), redlock.ErrLost)
@@ -236,7 +236,7 @@ func TestCallsByValueGoThroughALockOfTheSameLocker(t *testing.T) {
 		c.healAndAssertClean()
 	})
 	modelNodes(3).subtest(t, "MinHold", func(c *client) {
-		lock := c.mustHoldOnAllNodes(redlock.MinHold(sec))
+		lock := c.mustTryLockAndSleep(redlock.MinHold(sec))
 		c.assertNoError(c.Release(background, "x", lock.Value()))
 		c.assertErrorIs(c.Release(background, "x", lock.Value()), redlock.ErrLost)
 		c.assertErrorIs(c.acquireErr(tryLock), redlock.ErrHeld)

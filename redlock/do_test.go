@@ -48,7 +48,7 @@ func TestDo(t *testing.T) {
 			c.assertTrue(err == result, "error %v", err)
 			c.assertErrorIs(kept.Err(), context.Canceled)
 			time.Sleep(20 * ms)
-			c.assertNoKeys()
+			c.assertNoOwnKeys()
 		}
 	})
 	forDoAndTryDo(t, "fn unlocks", func(c *client, do doFunc) {

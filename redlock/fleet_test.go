@@ -271,7 +271,7 @@ func TestBestEffortBypassesOnlyAGuardThatHasVoted(t *testing.T) {
 // client asks immediately, without waiting for its next periodic check.
 func TestGrantOfALongerTTLRaisesTheKnownMaxTTL(t *testing.T) {
 	embeddedNodes(3).run(t, func(c *client) {
-		c.unlockAndAssertClean(c.mustHoldOnAllNodes())
+		c.unlockAndAssertClean(c.mustTryLockAndSleep())
 		first := c.links[0].redis
 		c.assertNoError(errOf(c.newDirectClient().SetMaxTTL(background, 2*defaultTTL)))
 		c.assertEqual("MaxTTL before the grant", first.MaxTTL(), defaultTTL)

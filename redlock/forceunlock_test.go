@@ -48,7 +48,7 @@ func TestForceUnlockEndsMoreReadersThanInspectLists(t *testing.T) {
 			c.mustAcquire(tryRLock)
 		}
 		c.assertNoError(c.ForceUnlock(background, "x"))
-		c.assertNoKeys()
+		c.assertNoOwnKeys()
 	})
 }
 
@@ -76,7 +76,7 @@ func TestForceUnlockSparesAHolderThatArrivesBeforeTheDeletion(t *testing.T) {
 
 func TestOverlappingForceUnlocksSpareTheNextHolder(t *testing.T) {
 	modelNodes(3).run(t, func(c *client) {
-		c.mustHoldOnAllNodes()
+		c.mustTryLockAndSleep()
 		operator := c.newClient()
 		operator.setLinks(latency(ms, 100*ms))
 		awaitForceUnlock := startForceUnlock(operator)
@@ -91,7 +91,7 @@ func TestOverlappingForceUnlocksSpareTheNextHolder(t *testing.T) {
 
 func TestForceUnlockSparesTheNextHolderThatASlowNodeReports(t *testing.T) {
 	modelNodes(3).run(t, func(c *client) {
-		first := c.mustHoldOnAllNodes()
+		first := c.mustTryLockAndSleep()
 		operator := c.newClient()
 		operator.setLinks(latency(100*ms, ms), node2)
 		awaitForceUnlock := startForceUnlock(operator)
@@ -106,7 +106,7 @@ func TestForceUnlockSparesTheNextHolderThatASlowNodeReports(t *testing.T) {
 
 func TestForceUnlockSparesTheNextHolderAfterItsDowngrade(t *testing.T) {
 	modelNodes(3).run(t, func(c *client) {
-		first := c.mustHoldOnAllNodes()
+		first := c.mustTryLockAndSleep()
 		operator := c.newClient()
 		operator.setLinks(latency(100*ms, 50*ms), node2)
 		awaitForceUnlock := startForceUnlock(operator)
@@ -136,7 +136,7 @@ func TestForceUnlockSparesAnAcquireThatIsInFlight(t *testing.T) {
 
 func TestForceUnlockDeletesAMinHoldThatBeginsMeanwhile(t *testing.T) {
 	forEachValue(t, modelNodes(3), []bool{false, true}, func(c *client, downgradesFirst bool) {
-		holder := c.mustHoldOnAllNodes(redlock.MinHold(time.Hour))
+		holder := c.mustTryLockAndSleep(redlock.MinHold(time.Hour))
 		operator := c.newClient()
 		operator.setLinks(latency(ms, 100*ms))
 		awaitForceUnlock := startForceUnlock(operator)
@@ -154,16 +154,16 @@ func TestForceUnlockDeletesAMinHoldThatBeginsMeanwhile(t *testing.T) {
 func TestForceUnlockDeletesALeftoverKeyOnAMinority(t *testing.T) {
 	modelNodes(3).run(t, func(c *client) {
 		c.plantForeignLock(time.Hour, node2)
-		c.mustHoldOnAllNodes()
+		c.mustTryLockAndSleep()
 		c.assertNoError(c.ForceUnlock(background, "x"))
-		c.assertNoKeys()
+		c.assertNoOwnKeys()
 		c.assertEqual("foreign keys", c.nodesWithValue(foreignValue), "[]")
 	})
 }
 
 func TestForceUnlockDeletesAHolderThatDowngradesMeanwhile(t *testing.T) {
 	modelNodes(3).run(t, func(c *client) {
-		holder := c.mustHoldOnAllNodes(redlock.Meta("web-1"))
+		holder := c.mustTryLockAndSleep(redlock.Meta("web-1"))
 		operator := c.newClient()
 		operator.setLinks(latency(ms, 100*ms))
 		awaitForceUnlock := startForceUnlock(operator)

@@ -141,8 +141,8 @@ func (f *fleet) assertErrorNamesNodes(err error, nodes ...int) {
 	f.assertTrue(slices.Equal(nodesInError(err), nodes), "%q does not name exactly the nodes %v", err, nodes)
 }
 
-// assertNoKeys checks that no lock or queue key exists right now. It ignores keys that hold foreignValue.
-func (f *fleet) assertNoKeys() {
+// assertNoOwnKeys checks that no lock or queue key exists right now. It ignores keys that hold foreignValue.
+func (f *fleet) assertNoOwnKeys() {
 	f.Helper()
 	left := f.leftoverKeys()
 	f.assertTrue(left == nil, "left behind: %v", left)
@@ -159,7 +159,7 @@ func (f *fleet) healAndAssertClean() {
 		time.Sleep(700 * ms) // Failed releases are retried in this time.
 	}
 	time.Sleep(300 * ms)
-	f.assertNoKeys()
+	f.assertNoOwnKeys()
 	for _, c := range f.clients {
 		c.assertLockerIdle()
 	}

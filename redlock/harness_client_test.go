@@ -168,9 +168,9 @@ func (c *client) acquireErr(acquire acquireFunc, opts ...redlock.LockOption) err
 	return errOf(acquire(c, background, opts...))
 }
 
-// mustHoldOnAllNodes acquires "x" with TryLock, sleeps until the slower nodes have granted it too, and resets the
+// mustTryLockAndSleep acquires "x" with TryLock, sleeps until the slower nodes have granted it too, and resets the
 // stopwatch.
-func (c *client) mustHoldOnAllNodes(opts ...redlock.LockOption) *redlock.Lock {
+func (c *client) mustTryLockAndSleep(opts ...redlock.LockOption) *redlock.Lock {
 	c.Helper()
 	lock := c.mustAcquire(tryLock, opts...)
 	time.Sleep(20 * ms)

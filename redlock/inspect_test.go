@@ -131,7 +131,7 @@ func TestList(t *testing.T) {
 // List leaves out a key that is on too few nodes to be a lock, even if every unresponsive node has it too.
 func TestListShowsOnlyNamesThatMayBeHeld(t *testing.T) {
 	embeddedNodes(5).run(t, func(c *client) {
-		c.mustHoldOnAllNodes(redlock.Lease(defaultTTL))
+		c.mustTryLockAndSleep(redlock.Lease(defaultTTL))
 		c.setLinks(refuseConnections, node4)
 
 		c.deleteKey("x", node2, node3)

@@ -66,7 +66,7 @@ func TestCallsDuringDowngrade(t *testing.T) {
 		for _, at := range timeSteps(60, ms/2) {
 			t.Run(fmt.Sprint(name, " ", at), func(t *testing.T) {
 				forEachCase(t, modelNodes(5, withoutObserver), faults, func(c *client, inject func(*client)) {
-					lock := c.mustHoldOnAllNodes(redlock.Lease(defaultTTL / 2))
+					lock := c.mustTryLockAndSleep(redlock.Lease(defaultTTL / 2))
 					inject(c)
 					downgraded := startCallAfter(5*ms, lock.Downgrade)
 					time.Sleep(at)
@@ -81,7 +81,7 @@ func TestCallsDuringDowngrade(t *testing.T) {
 // If a majority has lost the key, Unlock returns ErrLost at any moment of a Downgrade.
 func TestLossDuringDowngrade(t *testing.T) {
 	forEachValue(t, modelNodes(5), timeSteps(40, ms/2), func(c *client, at time.Duration) {
-		lock := c.mustHoldOnAllNodes()
+		lock := c.mustTryLockAndSleep()
 		c.deleteKey("x", node1, node2, node3)
 		downgraded := startCall(lock.Downgrade)
 		time.Sleep(at)
@@ -119,7 +119,7 @@ func TestDowngradeWithoutQuorum(t *testing.T) {
 		losses := []packetLoss{packetLoss(code % 3), packetLoss(code / 3 % 3), packetLoss(code / 9)}
 		modelNodes(3).subtest(t, fmt.Sprint(losses), func(c *client) {
 			defer c.healAndAssertClean()
-			lock := c.mustHoldOnAllNodes()
+			lock := c.mustTryLockAndSleep()
 			for i, loss := range losses {
 				c.setLinks(dropOp(node.Resume, loss), i)
 			}
@@ -169,7 +169,7 @@ func TestDowngradeKeepsUntil(t *testing.T) {
 func TestResumeCancelled(t *testing.T) {
 	for _, end := range []error{context.Canceled, redlock.ErrClosed} {
 		forEachValue(t, modelNodes(5), timeSteps(40, ms/2), func(a *client, at time.Duration) {
-			value := a.mustDetach(a.mustHoldOnAllNodes())
+			value := a.mustDetach(a.mustTryLockAndSleep())
 			b := a.newClient()
 			ctx := background
 			a.models[0].advanceTokenCounter(time.Hour)

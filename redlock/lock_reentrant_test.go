@@ -40,7 +40,7 @@ func TestReentrant(t *testing.T) {
 // Many goroutines open and unlock handles, each twice concurrently. The lock is released with the last handle.
 func TestReentrantConcurrently(t *testing.T) {
 	modelNodes(3).run(t, func(c *client) {
-		outer := c.mustHoldOnAllNodes()
+		outer := c.mustTryLockAndSleep()
 		c.startCallers(50, func(string) error {
 			for range 20 {
 				lock := c.mustReenter(outer)
@@ -97,7 +97,7 @@ func TestSelfDeadlockIsRejected(t *testing.T) {
 // ordinary acquisition.
 func TestReentrantAfterReleaseOrCancel(t *testing.T) {
 	modelNodes(3).run(t, func(c *client) {
-		outer := c.mustHoldOnAllNodes()
+		outer := c.mustTryLockAndSleep()
 		inner := c.mustReenter(outer)
 		child, cancel := context.WithCancel(inner.Context())
 		cancel()

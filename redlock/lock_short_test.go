@@ -121,7 +121,7 @@ func TestCallForAShortLeaseWaitsThroughAnOutage(t *testing.T) {
 
 func TestExtensionGivesUpIfNodesAreTooSlowForIt(t *testing.T) {
 	modelNodes(3).run(t, func(c *client) {
-		lock := c.mustHoldOnAllNodes()
+		lock := c.mustTryLockAndSleep()
 		c.setLinks(latency(30*ms, 30*ms))
 		err := lock.ExtendFor(c.ctxWithTimeout(time.Minute), 50*ms)
 		c.assertErrorIs(err, redlock.ErrNoQuorum)
@@ -138,7 +138,7 @@ func TestShortLockDoesNotResetAStalledConnection(t *testing.T) {
 		"TTL":   redlock.TTL(500 * ms),
 	}, func(c *client, brief redlock.LockOption) {
 		other := c.newDirectClient()
-		lock := other.mustHoldOnAllNodes()
+		lock := other.mustTryLockAndSleep()
 		c.mustLock(other.TryLock(background, "brief", brief))
 		c.embedded.Node(0).Pause()
 		time.AfterFunc(sec, c.embedded.Node(0).Resume)

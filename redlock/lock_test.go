@@ -146,7 +146,7 @@ func TestReachableLockIsNotForgotten(t *testing.T) {
 // A nested handle that is dropped counts as unlocked, and only once.
 func TestDroppedNestedHandle(t *testing.T) {
 	modelNodes(3).subtest(t, "of a held lock", func(c *client) {
-		outer := c.mustHoldOnAllNodes()
+		outer := c.mustTryLockAndSleep()
 		c.assertNoError(errOf(blockingLock(c, outer.Context(), redlock.Reentrant())))
 		var freed atomic.Bool
 		c.assertNoError(c.Do(outer.Context(), "x", func(_ context.Context, lock *redlock.Lock) error {
@@ -159,7 +159,7 @@ func TestDroppedNestedHandle(t *testing.T) {
 		c.assertEqual("events", c.events(redlock.LockForgotten, redlock.LockLost), "[]")
 	})
 	modelNodes(3).subtest(t, "of a lost lock, after its Unlock", func(c *client) {
-		outer := c.mustHoldOnAllNodes()
+		outer := c.mustTryLockAndSleep()
 		inner, _ := blockingLock(c, outer.Context(), redlock.Reentrant())
 		c.deleteKey("x", node0, node1)
 		c.assertErrorIs(inner.Extend(background), redlock.ErrLost)

@@ -93,7 +93,7 @@ func TestCloseRaces(t *testing.T) {
 func TestCloseRemovesQueueEntries(t *testing.T) {
 	forEachCase(t, embeddedNodes(3), map[string]acquireFunc{"Lock": blockingLock, "Fair": fairLock},
 		func(holder *client, acquire acquireFunc) {
-			lock := holder.mustHoldOnAllNodes()
+			lock := holder.mustTryLockAndSleep()
 			c := holder.newDirectClient()
 			w := c.startAcquire(acquire)
 			time.Sleep(500 * ms)
@@ -109,7 +109,7 @@ func TestCloseRemovesQueueEntries(t *testing.T) {
 func TestCloseRepeatsAFailedRelease(t *testing.T) {
 	embeddedNodes(3).run(t, func(fleet *client) {
 		c := fleet.newDirectClient(redlock.WithNodeTimeout(nodeTimeout))
-		lock := c.mustHoldOnAllNodes()
+		lock := c.mustTryLockAndSleep()
 		time.Sleep(100 * ms)
 		c.embedded.Node(2).Cut()
 		c.unlock(lock)
@@ -118,7 +118,7 @@ func TestCloseRepeatsAFailedRelease(t *testing.T) {
 		c.embedded.Node(2).Mend()
 		c.assertEqual("nodes with the value before Close", c.nodesWithValue(lock.Value()), "[2]")
 		c.assertNoError(c.Close())
-		c.assertNoKeys()
+		c.assertNoOwnKeys()
 	})
 }
 
@@ -128,7 +128,7 @@ func TestIdleLockerDisconnectsAfterItsClientsAreClosed(t *testing.T) {
 	embeddedNodes(3).run(t, func(c *client) {
 		fixture := c.newUnclosedFixture()
 		locker := fixture.newLocker()
-		held := c.mustHoldOnAllNodes()
+		held := c.mustTryLockAndSleep()
 		runAfter(sec, func() { c.unlock(held) })
 		c.assertNoError(locker.Do(background, "x", doNothing))
 		fixture.closeClients()

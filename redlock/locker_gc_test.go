@@ -41,12 +41,12 @@ func TestDroppedLockerCloses(t *testing.T) {
 			c.assertNoError(locker.Do(context.WithValue(background, contextKey{}, locker), "x", doNothing))
 		},
 		"waited for a plain release": func(c *client, locker *redlock.Locker) {
-			held := c.mustHoldOnAllNodes()
+			held := c.mustTryLockAndSleep()
 			runAfter(sec, func() { c.unlock(held) })
 			c.assertNoError(locker.Do(context.WithValue(background, contextKey{}, locker), "x", doNothing))
 		},
 		"gave up": func(c *client, locker *redlock.Locker) {
-			held := c.mustHoldOnAllNodes()
+			held := c.mustTryLockAndSleep()
 			c.assertErrorIs(errOf(locker.Lock(context.WithValue(background, contextKey{}, locker), "x", redlock.Wait(sec))),
 				redlock.ErrHeld)
 			c.unlock(held)
@@ -56,7 +56,7 @@ func TestDroppedLockerCloses(t *testing.T) {
 		use(c, fixture.newLocker())
 		fixture.assertClosedAfterGC()
 		fixture.assertEqual("unexpected events", fixture.events(redlock.NodeDown, redlock.LockLost, redlock.LockForgotten), "[]")
-		c.assertNoKeys()
+		c.assertNoOwnKeys()
 	})
 }
 

@@ -37,7 +37,7 @@ func (c *client) mustLockManyConcurrently(count int, opts ...redlock.LockOption)
 func TestEveryCloseWaitsForTheReleases(t *testing.T) {
 	embeddedNodes(3).run(t, func(f *client) {
 		c := f.newDirectClient()
-		lock := c.mustHoldOnAllNodes(hourLease)
+		lock := c.mustTryLockAndSleep(hourLease)
 		go c.Close()
 		<-lock.Context().Done()
 		c.assertNoError(c.Close())
@@ -76,7 +76,7 @@ func TestCloseWaitsForASlowNode(t *testing.T) {
 		c := f.withWrappedLinks(func(_ int, n *link) node.Node { return &serialNode{Node: n.backend} })
 		c.mustLockManyConcurrently(600)
 		c.assertNoError(c.Close())
-		c.assertNoKeys()
+		c.assertNoOwnKeys()
 	})
 }
 
@@ -90,7 +90,7 @@ func TestShutdownWithADeadMinority(t *testing.T) {
 		func(f *client, fault func(*redlocktest.Node)) {
 			c := f.newDirectClient(redlock.WithNodeNames("a", "b", "c"))
 			c.mustLock(c.Lock(background, "short"))
-			c.mustHoldOnAllNodes(hourLease)
+			c.mustTryLockAndSleep(hourLease)
 			c.applyToServers(fault, node2)
 			c.assertNoError(c.Shutdown(background))
 			c.assertElapsedBetween(0, nodeTimeout)
@@ -108,7 +108,7 @@ func TestCloseNamesTheLongLocksThatStayTaken(t *testing.T) {
 		c.mustLock(c.RLock(background, "read", hourLease))
 		c.assertNoError(c.mustLock(c.Lock(background, "extended")).ExtendFor(background, time.Hour))
 		c.assertNoError(errOf(c.mustLock(c.Lock(background, "detached", hourLease)).Detach()))
-		c.mustHoldOnAllNodes(hourLease)
+		c.mustTryLockAndSleep(hourLease)
 		c.applyToServers((*redlocktest.Node).Cut, node1, node2)
 
 		err := c.Close()
@@ -126,7 +126,7 @@ func TestShutdownWaitsThroughAnOutage(t *testing.T) {
 	cut := func(c *client) { c.applyToServers((*redlocktest.Node).Cut) }
 	variants := map[string]func(c *client){
 		"held": func(c *client) {
-			c.mustHoldOnAllNodes(hourLease)
+			c.mustTryLockAndSleep(hourLease)
 			cut(c)
 		},
 		"the release of a Do has failed": func(c *client) {
@@ -167,18 +167,18 @@ func TestShutdownWaitsThroughAnOutage(t *testing.T) {
 
 func TestShutdown(t *testing.T) {
 	modelNodes(3).subtest(t, "releases even if ctx has ended", func(c *client) {
-		c.mustHoldOnAllNodes()
+		c.mustTryLockAndSleep()
 		c.assertNoError(c.Shutdown(ctxCanceledAfter(0)))
-		c.assertNoKeys()
+		c.assertNoOwnKeys()
 	})
 	modelNodes(3).subtest(t, "waits only until the keys have expired", func(c *client) {
-		c.mustHoldOnAllNodes()
+		c.mustTryLockAndSleep()
 		c.setLinks(refuseConnections)
 		c.assertNoError(c.Shutdown(background))
 		c.assertElapsedBetween(defaultTTL, defaultTTL+sec)
 	})
 	modelNodes(3).subtest(t, "does not wait for a permanent error", func(c *client) {
-		c.mustHoldOnAllNodes()
+		c.mustTryLockAndSleep()
 		c.setLinks(permanentError(errCustom))
 		c.requireUnreleased(c.Shutdown(background), "x")
 		c.assertElapsedBetween(0, 10*ms)
@@ -196,7 +196,7 @@ func TestShutdown(t *testing.T) {
 		c.assertElapsedBetween(0, nodeTimeout)
 	})
 	modelNodes(3).subtest(t, "each call has its own ctx, and Close waits for them all", func(c *client) {
-		c.mustHoldOnAllNodes()
+		c.mustTryLockAndSleep()
 		c.setLinks(temporaryError(errCustom))
 		c.setLinksAfter(5*sec, healthy)
 		patient := startCall(c.Shutdown)
@@ -204,11 +204,11 @@ func TestShutdown(t *testing.T) {
 		c.assertElapsed(sec)
 		c.assertNoError(c.Close())
 		c.assertElapsedBetween(5*sec, 5*sec+300*ms)
-		c.assertNoKeys()
+		c.assertNoOwnKeys()
 		c.assertNoError(patient())
 	})
 	modelNodes(3).subtest(t, "leaves only the rest of a MinHold", func(c *client) {
-		c.mustHoldOnAllNodes(redlock.MinHold(8 * sec))
+		c.mustTryLockAndSleep(redlock.MinHold(8 * sec))
 		c.setLinks(temporaryError(errCustom))
 		c.setLinksAfter(5*sec, healthy)
 		c.assertNoError(c.Shutdown(background))
@@ -221,7 +221,7 @@ func TestShutdown(t *testing.T) {
 func TestCloseSucceedsDuringAnOutageWithoutPendingReleases(t *testing.T) {
 	embeddedNodes(1).subtest(t, "for a release that has succeeded since", func(f *client) {
 		c := f.newDirectClient()
-		lock := c.mustHoldOnAllNodes(hourLease)
+		lock := c.mustTryLockAndSleep(hourLease)
 		c.embedded.Node(0).Cut()
 		c.assertErrorIs(lock.Unlock(background), redlock.ErrNoQuorum)
 		c.embedded.Node(0).Mend()
@@ -256,7 +256,7 @@ func TestObserverMayCallClose(t *testing.T) {
 				closed <- locker.Close()
 			}
 		}))
-		c.mustHoldOnAllNodes(hourLease)
+		c.mustTryLockAndSleep(hourLease)
 		closer.Store(c.Locker)
 		switch kind {
 		case redlock.AcquireEnded, redlock.RenewEnded:
@@ -287,7 +287,7 @@ func TestObserverMayCallCloseDuringAnAttempt(t *testing.T) {
 		c = f.newClient(redlock.WithObserver(func(_ context.Context, e redlock.Event) {
 			if e.Kind == redlock.TokenWrittenBack {
 				closeErr = c.Close()
-				c.assertNoKeys()
+				c.assertNoOwnKeys()
 			}
 		}))
 		c.models[0].advanceTokenCounter(time.Hour)
@@ -310,7 +310,7 @@ func TestObserverMayCallShutdownDuringAnOutage(t *testing.T) {
 					once.Do(func() { shutDown <- c.Shutdown(c.ctxWithTimeout(time.Minute)) })
 				}
 			}))
-		lock := c.mustHoldOnAllNodes(hourLease)
+		lock := c.mustTryLockAndSleep(hourLease)
 		c.mustLock(c.Lock(background, "renewed"))
 		// Both wait behind another request, and then share a batch.
 		only := c.embedded.Node(0)

@@ -68,7 +68,7 @@ func TestBlockedLoggerHoldsUpNeitherRenewalsNorClose(t *testing.T) {
 		pipe := make(blockedWriter)
 		defer close(pipe)
 		c := fleet.newDirectClient(redlock.WithLogger(slog.New(slog.NewTextHandler(pipe, nil))))
-		lock := c.mustHoldOnAllNodes()
+		lock := c.mustTryLockAndSleep()
 		c.assertNoError(c.embedded.Node(0).RestartEmpty())
 		c.unlock(c.mustLock(c.Lock(background, "y")))
 		time.Sleep(2 * defaultTTL)

@@ -88,7 +88,7 @@ func TestPermitContextDoesNotHoldTheLockOfTheSameName(t *testing.T) {
 		ctx := within(background, a.Semaphore("x", 3))
 		for _, opt := range []redlock.LockOption{nil, redlock.Reentrant()} {
 			a.unlock(a.mustLock(tryLock(a, ctx, opt)))
-			held := b.mustHoldOnAllNodes()
+			held := b.mustTryLockAndSleep()
 			a.assertErrorIs(errOf(tryLock(a, ctx, opt)), redlock.ErrHeld)
 			a.assertErrorIs(errOf(tryRLock(a, ctx, opt)), redlock.ErrHeld)
 			b.unlock(held)

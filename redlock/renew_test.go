@@ -74,7 +74,7 @@ func TestKeyOutlivesTwoMissedRenewals(t *testing.T) {
 	}
 	for _, ttl := range ttls {
 		modelNodes(3, redlock.WithTTL(ttl)).subtest(t, ttl.String(), func(c *client) {
-			lock := c.mustHoldOnAllNodes()
+			lock := c.mustTryLockAndSleep()
 			c.sleepUntil(ttl / 2)
 			c.setLinks(refuseConnections, node0)
 			c.sleepUntil(ttl/2 + 2*ttl/3)
@@ -140,7 +140,7 @@ func TestManyLocks(t *testing.T) {
 		}
 		c.assertEqual("locks and renewals", []int{c.HeldLockCount(), c.requestCount(node.Extend)}, []int{n, 5 * n})
 		c.assertNoError(c.Close())
-		c.assertNoKeys()
+		c.assertNoOwnKeys()
 		c.assertLockerIdle()
 		for _, lock := range c.acquired {
 			c.assertEndedWith(lock, redlock.ErrClosed)
@@ -185,7 +185,7 @@ func TestPartitionedHolderLearnsOfLossBeforeKeysExpire(t *testing.T) {
 func TestExtendWithKeyMissingOnEverySubset(t *testing.T) {
 	for _, taken := range []bool{false, true} {
 		forEachNodeSplit(t, 2, func(c *client, subsets [][]int) {
-			lock := c.mustHoldOnAllNodes()
+			lock := c.mustTryLockAndSleep()
 			kept := subsets[0]
 			gone := subsets[1]
 			c.deleteKey("x", gone...)
@@ -283,7 +283,7 @@ func TestReaderIsRepaired(t *testing.T) {
 // Downgrade is replacing.
 func TestNoRenewalDuringADowngrade(t *testing.T) {
 	modelNodes(3).run(t, func(c *client) {
-		lock := c.mustHoldOnAllNodes()
+		lock := c.mustTryLockAndSleep()
 		c.sleepUntil(renewalInterval - 120*ms)
 		c.setLinks(latency(100*ms, 100*ms))
 		c.assertNoError(lock.Downgrade(background))
@@ -296,7 +296,7 @@ func TestNoRenewalDuringADowngrade(t *testing.T) {
 // subscription that returns while the majority has worked throughout causes no such check.
 func TestSubscriptionBeyondTheMajorityCausesNoRenewal(t *testing.T) {
 	embeddedNodes(3, redlock.WithRevocation()).run(t, func(c *client) {
-		lock := c.mustHoldOnAllNodes()
+		lock := c.mustTryLockAndSleep()
 		c.sleepUntil(500 * ms)
 		renewalsBefore := len(c.renewalTimes())
 		c.embedded.Node(2).ResetConnections()
@@ -333,7 +333,7 @@ func TestBlockedRepairIsRepeated(t *testing.T) {
 		"lease":   redlock.Lease(defaultTTL),
 	}, func(c *client, option redlock.LockOption) {
 		c.plantForeignLock(250*ms, node2)
-		lock := c.mustHoldOnAllNodes(option)
+		lock := c.mustTryLockAndSleep(option)
 		c.assertNoError(lock.Extend(background))
 		c.sleepUntil(400 * ms)
 		c.assertEqual("nodes with the lock", c.nodesWithValue(lock.Value()), "[0 1 2]")
@@ -345,7 +345,7 @@ func TestBlockedRepairIsRepeated(t *testing.T) {
 func TestBlockedRepairIsNoProofOfALoss(t *testing.T) {
 	holdWithBlockedRepair := func(c *client, foreignKeyStays time.Duration) *redlock.Lock {
 		c.plantForeignLock(defaultTTL/3+foreignKeyStays, node2)
-		lock := c.mustHoldOnAllNodes()
+		lock := c.mustTryLockAndSleep()
 		c.models[0].wipeAndQuarantine(defaultTTL, dropCounters)
 		c.sleepUntil(defaultTTL/3 + sec)
 		return lock
@@ -361,7 +361,7 @@ func TestBlockedRepairIsNoProofOfALoss(t *testing.T) {
 func TestRepairThatMeetsTheNextHolderEndsTheLock(t *testing.T) {
 	modelNodes(3).run(t, func(c *client) {
 		c.plantForeignLock(defaultTTL, node2)
-		lock := c.mustHoldOnAllNodes()
+		lock := c.mustTryLockAndSleep()
 		c.plantForeignLock(defaultTTL, node0)
 		c.sleepUntil(defaultTTL/3 + 20*ms)
 		c.assertEndedWith(lock, redlock.ErrLost)

@@ -79,7 +79,7 @@ func TestLocksOfAMultiLockKeepTheirIdentity(t *testing.T) {
 // Anybody who knows the value of a lock can release it.
 func TestPrintingHidesTheValueOfALock(t *testing.T) {
 	modelNodes(3).run(t, func(c *client) {
-		lock := c.mustHoldOnAllNodes()
+		lock := c.mustTryLockAndSleep()
 		semaphore := c.Semaphore("s", 2)
 		var output strings.Builder
 		for _, verb := range []string{"%v", "%+v", "%#v"} {

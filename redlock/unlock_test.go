@@ -24,7 +24,7 @@ func TestUnlockWithKeyMissingOnEverySubset(t *testing.T) {
 	for i := range 12 {
 		taken, down := i%2 == 1, i/2
 		forEachNodeSplit(t, 2, func(c *client, subsets [][]int) {
-			lock := c.mustHoldOnAllNodes()
+			lock := c.mustTryLockAndSleep()
 			kept := subsets[0]
 			gone := subsets[1]
 			c.deleteKey("x", gone...)
@@ -101,7 +101,7 @@ func TestUnlockOfALostMultiLock(t *testing.T) {
 		c.deleteKey("x", node0, node1)
 		c.assertErrorIs(set.Extend(background), redlock.ErrLost)
 		c.assertErrorIs(set.Unlock(ctxCanceledAfter(0)), redlock.ErrLost)
-		c.assertNoKeys()
+		c.assertNoOwnKeys()
 	})
 }
 
@@ -115,7 +115,7 @@ func TestUnlockFromObserverOfALoss(t *testing.T) {
 				unlocked <- held.Load().Unlock(background)
 			}
 		}))
-		held.Store(c.mustHoldOnAllNodes())
+		held.Store(c.mustTryLockAndSleep())
 		f.deleteKey("x")
 		f.assertErrorIs(<-unlocked, redlock.ErrLost)
 		f.assertElapsedBetween(0, renewalInterval+20*ms)
@@ -158,14 +158,14 @@ func TestExitAfterUnlock(t *testing.T) {
 			f.unlock(lock)
 			exited.Store(true)
 			time.Sleep(sec)
-			f.assertNoKeys()
+			f.assertNoOwnKeys()
 		})
 }
 
 // Released needs a majority of the nodes and no more, and never returns true with an error.
 func TestReleasedNeedsExactlyAMajority(t *testing.T) {
 	modelNodes(3).run(t, func(c *client) {
-		lock := c.mustHoldOnAllNodes()
+		lock := c.mustTryLockAndSleep()
 		c.unlockAndAssertClean(lock)
 
 		c.setLinks(refuseConnections, node0)
@@ -188,7 +188,7 @@ func TestReleasedNeedsExactlyAMajority(t *testing.T) {
 // The keys of a lost lock stay until every handle is unlocked, however often one handle is unlocked.
 func TestRepeatedUnlockOfALostNestedHandleCountsOnce(t *testing.T) {
 	modelNodes(3).run(t, func(c *client) {
-		outer := c.mustHoldOnAllNodes()
+		outer := c.mustTryLockAndSleep()
 		inner := c.mustLock(c.Lock(outer.Context(), "x", redlock.Reentrant()))
 		c.plantForeignLock(noExpiry, node0, node1)
 		c.assertErrorIs(outer.Extend(background), redlock.ErrLost)
@@ -223,7 +223,7 @@ func TestMinHoldOfALockThatExpiresDuringUnlock(t *testing.T) {
 	modelNodes(3).run(t, func(other *client) {
 		var armed atomic.Bool
 		c := other.withWrappedLinks(func(_ int, n *link) node.Node { return suspendingLink{n, other, &armed} })
-		lock := c.mustHoldOnAllNodes(redlock.MinHold(time.Minute))
+		lock := c.mustTryLockAndSleep(redlock.MinHold(time.Minute))
 		armed.Store(true)
 		c.unlock(lock)
 		c.assertErrorIs(other.acquireErr(tryLock), redlock.ErrHeld)

@@ -182,7 +182,7 @@ func TestWaitEndsOnTime(t *testing.T) {
 	}
 	forEachCase(t, embeddedNodes(5), kinds, func(f *client, acquire func(*client, ...redlock.LockOption) (unlocker, error)) {
 		c := f.newDirectClient()
-		f.mustHoldOnAllNodes()
+		f.mustTryLockAndSleep()
 		for range 4 {
 			f.mustAcquire(tryAcquirePermit(4))
 		}

@@ -176,7 +176,7 @@ func TestWaiterRetriesIfANodeLacksPubSub(t *testing.T) {
 		c := f.withWrappedLinks(func(i int, n *link) node.Node {
 			return []node.Node{n, struct{ node.Node }{n}, n}[i]
 		}, retryEvery(50*ms))
-		unlocked := startCallAfter(sec, f.newClient().mustHoldOnAllNodes().Unlock)
+		unlocked := startCallAfter(sec, f.newClient().mustTryLockAndSleep().Unlock)
 		lock := c.mustAcquire(fairLock)
 		c.assertElapsedBetween(sec, 1100*ms)
 		c.assertSubscriptions(0)
@@ -267,7 +267,7 @@ func TestWaiterAtBackOfQueueReportsTheReason(t *testing.T) {
 		"in a quarantine":         {blockingLock, 7 * sec, redlock.ErrNoQuorum},
 	}, func(c *client, r row) {
 		c.assertNoError(c.lockAndUnlock(redlock.Fair())("listens"))
-		c.newClient().mustHoldOnAllNodes()
+		c.newClient().mustTryLockAndSleep()
 		waitForCallers := c.startCallers(200, func(string) error {
 			return expectError(r.want, c.acquireErr(r.acquire, redlock.Wait(r.wait-c.elapsed())))
 		})
