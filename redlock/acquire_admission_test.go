@@ -16,7 +16,8 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// Calls that wait for admission send no requests and lose no validity (R7).
+// Admission limits the concurrent acquire rounds of a Locker, initially to 256. Calls that wait for admission send no
+// requests and lose no validity (R7).
 func TestAdmissionIsFirstInFirstOut(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	modelNodes(3, withoutObserver).run(t, func(c *client) {
@@ -197,7 +198,8 @@ func TestTryLockIsNotDelayedByWokenWaiters(t *testing.T) {
 	})
 }
 
-// ForceUnlock also waits for a slow node. A call whose context expires before that node replies deletes nothing.
+// ForceUnlock also waits for a slow node. A call whose context expires before that node replies deletes nothing. The
+// locks are named "crowd/0" to "crowd/999", and only the last must remain, on all three nodes.
 func TestManyConcurrentForceUnlocks(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	embeddedNodes(3).run(t, func(c *client) {
@@ -259,6 +261,8 @@ func (f *fleet) requireNoLockLost() {
 	}
 }
 
+// The node serves one request per millisecond, enough to renew 3,300 locks. An overloaded client has been acquiring and
+// keeping locks from 1,000 goroutines for the given time.
 func TestOverload(t *testing.T) {
 	t.Parallel()
 	modelNodes(1).subtest(t, "held locks survive, and new ones wait or are refused with the reason", func(f *client) {

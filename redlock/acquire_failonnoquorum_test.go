@@ -42,6 +42,8 @@ var blockedCalls = map[string]blockedCall{
 	"multi-lock of permits": {doWithTwoPermits, tryAcquirePermit(2)},
 }
 
+// When a majority fails, both new and queued calls return ErrNoQuorum. An outage's tryTime is the extra time that a
+// call may spend waiting for unresponsive nodes.
 func TestFailOnNoQuorumEndsEveryCallInEveryOutage(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	outages := map[string]struct {

@@ -50,7 +50,8 @@ func forEachLatencyOrder(t *testing.T, f func(c *client, slowest int)) {
 	}
 }
 
-// R4: a call returns with the answer that decides it, in whatever order the nodes are asked.
+// R4: a call returns with the answer that decides it, in whatever order the nodes are asked. The nodes have round-trip
+// times of 3, 6, 9, … ms, so the k-th reply arrives after 3k ms.
 func TestDecidedByTheMajority(t *testing.T) {
 	forEachLatencyOrder(t, func(c *client, slowest int) {
 		n := len(c.links)
@@ -110,7 +111,7 @@ func TestTryLockWithEveryMixOfNodeStates(t *testing.T) {
 }
 
 // Calls do not wait for a failed minority. A failed majority costs at most a node timeout, and the error names failed
-// nodes only.
+// nodes only. The nodes in subsets[0] are healthy, and those in subsets[1] fail.
 func TestTryLockWithEverySubsetDown(t *testing.T) {
 	for name, down := range map[string]struct {
 		fault       linkFault
@@ -153,7 +154,8 @@ func TestKeyPrefix(t *testing.T) {
 	})
 }
 
-// R1: no value is used twice, not even in the rounds of one Lock.
+// R1: no value is used twice, not even in the rounds of one Lock. After the Locker's ID, 160 bits take 27 base64
+// characters.
 func TestEachAttemptHasItsOwnValue(t *testing.T) {
 	modelNodes(3).run(t, func(c *client) {
 		c.plantForeignLock(sec, node0, node1)
@@ -242,7 +244,8 @@ func TestConcurrentLockMethods(t *testing.T) {
 	}
 }
 
-// A cancel or a Close ends the write-back, as it ends the acquire.
+// One node's token counter is ahead, so the acquisition needs a second round trip to write its fencing token back. A
+// deadline or Close during either round trip ends the call immediately and leaves no key.
 func TestWriteBackCancelled(t *testing.T) {
 	for _, at := range timeSteps(16, ms/2) {
 		for _, end := range []error{context.DeadlineExceeded, redlock.ErrClosed} {

@@ -15,7 +15,8 @@ import (
 
 // These tests check that exactly one of several non-blocking calls wins when they split the votes.
 
-// Both clients have the same retry delay, so only their agreement on the tie-breaking node can resolve the tie.
+// Two clients each win one node while the third is down (a tie). Both have the same retry delay, so only their
+// agreement on the tie-breaking node can resolve the tie.
 func TestEveryNonBlockingCallBreaksATie(t *testing.T) {
 	for name, r := range competingCallPairs {
 		t.Run(name, func(t *testing.T) {
@@ -52,7 +53,8 @@ func TestTieForAPermitThatLooksTakenAfterwards(t *testing.T) {
 	})
 }
 
-// An old key on a minority of the nodes is no holder, and its node does not break the tie.
+// An old key on a minority of the nodes is no holder, and its node does not break the tie. Both calls request the lock
+// job+"b".
 func TestTieWithALeftoverKey(t *testing.T) {
 	modelNodes(3, retryEvery(4*ms)).run(t, func(a *client) {
 		b := newTiedCompetitor(a, healthy, retryEvery(4*ms))
@@ -64,7 +66,8 @@ func TestTieWithALeftoverKey(t *testing.T) {
 	})
 }
 
-// Each client learns of the old key and of its competitor's key before it learns of its own vote.
+// Each client learns of the old key and of its competitor's key before it learns of its own vote. Both calls request
+// the lock "jobb".
 func TestTieWithALeftoverKeyWhenTheGrantsComeLast(t *testing.T) {
 	modelNodes(3, retryEvery(4*ms)).run(t, func(a *client) {
 		b := a.newClient(retryEvery(4 * ms))
@@ -216,6 +219,7 @@ func TestOneOfTwoTiedClientsWins(t *testing.T) {
 
 // The following tests check how long a non-blocking call keeps retrying in a tie that never resolves.
 
+// In every round a new competitor wins node0, the call can win only node1, and node2 is down.
 func TestTieThatNeverEndsIsGivenUp(t *testing.T) {
 	tries := map[string]tryFunc{"a single lock": trySingleLock, "a multi-lock": tryMultiLock("b", "a"), "a permit": tryPermit}
 	forEachCase(t, modelNodes(3), tries, func(direct *client, try tryFunc) {
@@ -228,6 +232,8 @@ func TestTieThatNeverEndsIsGivenUp(t *testing.T) {
 	})
 }
 
+// In every round a new competitor wins node0, the call can win only node1, and node2 is down. The call succeeds once
+// node2 recovers.
 func TestWaitForNodesOutlastsATie(t *testing.T) {
 	modelNodes(3).run(t, func(direct *client) {
 		c := newClientInEndlessTie(direct)
@@ -237,7 +243,7 @@ func TestWaitForNodesOutlastsATie(t *testing.T) {
 }
 
 // During a tie, a competitor may win and run the job at any time, even if a minority is in quarantine. The call must
-// give up after half of its MinHold, or it could run the job a second time.
+// give up after half of its MinHold, or it could run the job a second time. A new competitor wins node0 in every round.
 func TestJobLeavesATieAfterHalfOfItsMinHold(t *testing.T) {
 	modelNodes(3).run(t, func(direct *client) {
 		c := newClientInEndlessTie(direct)
@@ -250,7 +256,8 @@ func TestJobLeavesATieAfterHalfOfItsMinHold(t *testing.T) {
 	})
 }
 
-// Each attempt of a Join makes new inner calls, which must not restart the limit of half the MinHold.
+// Each attempt of a Join makes new inner calls, which must not restart the limit of half the MinHold. In every round a
+// new competitor wins node0, the call can win only node1, and node2 is down until just after that limit.
 func TestJoinedJobLeavesATieAfterHalfOfItsMinHold(t *testing.T) {
 	modelNodes(3).run(t, func(direct *client) {
 		c := newClientInEndlessTie(direct)
@@ -263,6 +270,8 @@ func TestJoinedJobLeavesATieAfterHalfOfItsMinHold(t *testing.T) {
 	})
 }
 
+// A new competitor wins node0 in every round. With node1 taken and node2 down, the call gets no vote and does not
+// retry.
 func TestTryLockWithoutAVoteLeavesTheTieToItsCompetitors(t *testing.T) {
 	modelNodes(3).run(t, func(direct *client) {
 		c := newClientInEndlessTie(direct)
@@ -273,6 +282,7 @@ func TestTryLockWithoutAVoteLeavesTheTieToItsCompetitors(t *testing.T) {
 }
 
 // The only grant arrives late. With a short Wait, the call stops waiting for each rollback before it sees that grant.
+// In every round a new competitor wins node0, the call can win only node1, and node2 is down.
 func TestTryLockWhoseVoteIsLateStaysInATieForFiveRounds(t *testing.T) {
 	modelNodes(3).run(t, func(direct *client) {
 		c := newClientInEndlessTie(direct)
@@ -283,6 +293,8 @@ func TestTryLockWhoseVoteIsLateStaysInATieForFiveRounds(t *testing.T) {
 	})
 }
 
+// A new competitor wins node0 in every round. Node1 is unresponsive and node2 is down, so the first round takes a node
+// timeout.
 func TestContendedTryLockWithoutQuorumRetriesOnceWithinItsWait(t *testing.T) {
 	for wait, rounds := range map[time.Duration]int{nodeTimeout + 20*ms: 1, time.Minute: 2} {
 		modelNodes(3).run(t, func(direct *client) {
@@ -297,6 +309,7 @@ func TestContendedTryLockWithoutQuorumRetriesOnceWithinItsWait(t *testing.T) {
 // The following tests check how a non-blocking call distinguishes a holder's key from a competitor's key in a tie.
 
 // A holder is not mistaken for a tie, even if its keys are fresh, so the call does not wait for the unresponsive node.
+// A round trip to the majority takes 4 ms.
 func TestTryLockOnAHeldLockCostsOneRoundTrip(t *testing.T) {
 	forEachCase(t, modelNodes(3), competingCallPairs, func(a *client, r competingCalls) {
 		b := a.newClient()
@@ -321,6 +334,7 @@ func TestContextThatEndsInATieDoesNotReportAHolder(t *testing.T) {
 	})
 }
 
+// A new competitor wins node0 in every round. With node1 unresponsive and node2 down, that refusal is the only vote.
 func TestKeyOfACompetitorIsNotAHolderIfTooFewNodesVote(t *testing.T) {
 	modelNodes(3).run(t, func(direct *client) {
 		c := newClientInEndlessTie(direct)
@@ -341,6 +355,8 @@ func TestKeyThatOutlastsARoundIsAHolder(t *testing.T) {
 	})
 }
 
+// One of the two reachable nodes has a fresh foreign key, which disappears as if its round were rolled back. TryLock
+// must retry and succeed instead of returning ErrHeld.
 func TestKeyOfASlowCompetitorIsNotAHolder(t *testing.T) {
 	forEachValue(t, modelNodes(3), []int{0, 1}, func(c *client, i int) {
 		c.setLinks(refuseConnections, node2)
@@ -350,7 +366,8 @@ func TestKeyOfASlowCompetitorIsNotAHolder(t *testing.T) {
 	})
 }
 
-// The holder's other node is down, so its fresh key looks like a tie at first.
+// The holder's other node is down, so its fresh key looks like a tie at first. The multi-lock consists of "joba" and
+// "jobb".
 func TestMultiLockNamesTheHeldLockAfterWhatLookedLikeATie(t *testing.T) {
 	modelNodes(3, retryEvery(4*ms)).run(t, func(c *client) {
 		for i := range 2 { // One of the two is the tie-breaking node.

@@ -61,6 +61,8 @@ func countRuns(hosts []*client, try jobFunc, opts ...redlock.LockOption) int32 {
 	return runs.Load()
 }
 
+// New nodes do not vote for about defaultTTL (their quarantine). Four hosts wait concurrently; one must get the lock,
+// and the others ErrHeld.
 func TestOneHostRunsAJobAfterAQuarantine(t *testing.T) {
 	for _, n := range []int{1, 3} {
 		forEachCase(t, freshNodes(n), exclusiveJobs, func(c *client, try jobFunc) {
@@ -124,7 +126,7 @@ func TestPartitionedHostDoesNotRepeatAJob(t *testing.T) {
 	})
 }
 
-func TestAKeyOnTheOnlyNodeThatVotes(t *testing.T) {
+func TestAgeOfKeyOnTheOnlyVotingNodeDecidesErrHeld(t *testing.T) {
 	modelNodes(3).subtest(t, "an old one is a holder's", func(c *client) {
 		c.plantForeignLock(2*sec, node0)
 		c.setLinks(temporaryError(node.ErrQuarantine), node1, node2)
@@ -177,6 +179,8 @@ func withGroupCountCheck(confirm func() error) redlock.Option {
 	return settings.InGroup[redlock.Option](settings.Group{Count: 1, ConfirmLayoutOfGroup0: check})
 }
 
+// If locks are sharded over groups of nodes, group 0 must first confirm the number of groups. The test stubs that
+// check: a mismatch fails the call, and an outage makes it wait.
 func TestNoRequestsUntilGroupCountIsConfirmed(t *testing.T) {
 	variants := map[string]acquireFunc{
 		"Lock":                      blockingLock,

@@ -163,6 +163,7 @@ func (s proxyConfig) run(t *testing.T, test func(*testing.T, *proxyFixture)) {
 	})
 }
 
+// Only names that start with "hung" are on the backend that hangs.
 func TestHungServerBehindAProxyCostsOnlyItsOwnLocks(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	test := func(t *testing.T, p *proxyFixture) {
@@ -191,6 +192,8 @@ func TestHungServerBehindAProxyCostsOnlyItsOwnLocks(t *testing.T) {
 	t.Run("handshakes hang too", func(t *testing.T) { proxyConfig{passesHandshakes: true}.run(t, test) })
 }
 
+// Lanes are extra connections, each for one key at a time, that a Locker opens after a proxy stalls. Only names that
+// start with "hung" are on the backend that hangs.
 func TestTryLocksOnAHungServerLeaveLanesForRenewals(t *testing.T) {
 	behindProxy(t, func(t *testing.T, p *proxyFixture) {
 		healthy := p.mustLockMany("healthy", 10)
@@ -207,6 +210,8 @@ func TestTryLocksOnAHungServerLeaveLanesForRenewals(t *testing.T) {
 	})
 }
 
+// Lanes are extra connections, each for one key at a time, that a Locker opens after a proxy stalls. Renewals of 80
+// locks on the hung backend must leave a lane for a lock on a healthy backend.
 func TestHungHeldLocksLeaveLanesForNewLocks(t *testing.T) {
 	proxyConfig{passesHandshakes: true}.run(t, func(t *testing.T, p *proxyFixture) {
 		defer runtime.KeepAlive(p.mustLockMany("hung", 80))
@@ -216,6 +221,8 @@ func TestHungHeldLocksLeaveLanesForNewLocks(t *testing.T) {
 	})
 }
 
+// Lanes are extra connections, each for one key at a time, that a Locker opens after a proxy stalls. Only names that
+// start with "hung" are on the backend that hangs.
 func TestLanesCloseAfterTheStall(t *testing.T) {
 	behindProxy(t, func(t *testing.T, p *proxyFixture) {
 		held := append(p.mustLockMany("hung", 5), p.mustLockMany("healthy", 5)...)
@@ -237,6 +244,8 @@ func TestLanesCloseAfterTheStall(t *testing.T) {
 	})
 }
 
+// Lanes are extra connections, each for one key at a time, that a Locker opens after a proxy stalls. Idle lanes must
+// close.
 func TestLanesEndWithoutFurtherRequests(t *testing.T) {
 	behindProxy(t, func(t *testing.T, p *proxyFixture) {
 		p.enableLanes()
@@ -252,6 +261,8 @@ func TestLanesEndWithoutFurtherRequests(t *testing.T) {
 	})
 }
 
+// Lanes are extra connections, each for one key at a time, that a Locker opens after a proxy stalls. Sequential calls
+// need only one.
 func TestLanesAreReused(t *testing.T) {
 	behindProxy(t, func(t *testing.T, p *proxyFixture) {
 		p.enableLanes()
@@ -266,6 +277,7 @@ func TestLanesAreReused(t *testing.T) {
 	})
 }
 
+// Lanes are extra connections, each for one key at a time, that a Locker opens after a proxy stalls.
 func TestRequestsForOneKeyShareALane(t *testing.T) {
 	behindProxy(t, func(t *testing.T, p *proxyFixture) {
 		p.enableLanes()
@@ -281,6 +293,8 @@ func TestRequestsForOneKeyShareALane(t *testing.T) {
 	})
 }
 
+// Lanes are extra connections, each for one key at a time, that a Locker opens after a proxy stalls. The backend
+// executes the acquire but withholds the reply, so the last call succeeds only if the one-hour key was released.
 func TestLaneRepeatsItsReleaseWhenTheServerIsBack(t *testing.T) {
 	behindProxy(t, func(t *testing.T, p *proxyFixture) {
 		p.enableLanes()
@@ -295,7 +309,9 @@ func TestLaneRepeatsItsReleaseWhenTheServerIsBack(t *testing.T) {
 	})
 }
 
-func TestLanesOfAcquiresWithoutReleaseEnd(t *testing.T) {
+// Lanes are extra connections, each for one key at a time, that a Locker opens after a proxy stalls. The two other
+// nodes grant the locks. Detach sends no release, but the lanes must still close.
+func TestLanesOfDetachedLocksClose(t *testing.T) {
 	proxyConfig{otherNodes: 2}.run(t, func(t *testing.T, p *proxyFixture) {
 		p.hangBackend()
 		for i := range 20 {
@@ -317,6 +333,8 @@ func embedClient(client *redis.Client) redis.UniversalClient {
 	return struct{ *redis.Client }{client}
 }
 
+// Lanes are extra connections, each for one key at a time, that a Locker opens after a proxy stalls. The application's
+// pool has 40 connections, fewer than there are locks on the hung backend.
 func TestLanesDoNotExhaustTheApplicationsPool(t *testing.T) {
 	proxyConfig{passesHandshakes: true, wrap: embedClient}.run(t, func(t *testing.T, p *proxyFixture) {
 		defer runtime.KeepAlive(p.mustLockMany("hung", 60))
@@ -331,6 +349,8 @@ func TestLanesDoNotExhaustTheApplicationsPool(t *testing.T) {
 	})
 }
 
+// Lanes are extra connections, each for one key at a time, that a Locker opens after a proxy stalls. A stall of a plain
+// server must not open any.
 func TestOneServerGetsNoLanes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := redlocktest.New(t, 1, redlocktest.Piped()).Node(0)
@@ -371,7 +391,8 @@ func TestCloseDisconnectsFromAFrozenProxy(t *testing.T) {
 	})
 }
 
-// Lanes open and close during an outage, which must not cause additional NodeDown or NodeUp events.
+// Lanes (extra connections to a proxy) open and close during an outage, which must not cause additional NodeDown or
+// NodeUp events.
 func TestProxyThatFreezesWhileLanesAreInUseIsReportedOnce(t *testing.T) {
 	var downs, ups atomic.Int32
 	observe := func(_ context.Context, event redlock.Event) {

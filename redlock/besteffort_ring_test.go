@@ -103,6 +103,7 @@ func onTwoShards(t *testing.T, test func(*testing.T, *ringFixture)) {
 	})
 }
 
+// A name's first letter selects its shard. The outage of shard a causes one NodeDown and then one NodeUp event.
 func TestUnresponsiveShardDelaysOnlyItsOwnNames(t *testing.T) {
 	onTwoShards(t, func(t *testing.T, s *ringFixture) {
 		held := s.mustLock(t, "b-held")
@@ -153,7 +154,8 @@ func TestStallOfAShardIsWaitedOut(t *testing.T) {
 	})
 }
 
-// The unanswered acquire is repeated (R6), and then reaches the key's new shard.
+// The unanswered acquire is repeated (R6), and then reaches the key's new shard. Setting isMoved routes all names to
+// shard b. The last call succeeds only if no key is left there.
 func TestReleaseFollowsItsAcquireToAnotherShard(t *testing.T) {
 	onTwoShards(t, func(t *testing.T, s *ringFixture) {
 		s.mustLock(t, "a-first")
@@ -169,6 +171,7 @@ func TestReleaseFollowsItsAcquireToAnotherShard(t *testing.T) {
 	})
 }
 
+// Setting isMoved routes the names of the failed shard a to shard b. One NodeUp event must then follow the NodeDown.
 func TestReplacedShardDoesNotStayDown(t *testing.T) {
 	onTwoShards(t, func(t *testing.T, s *ringFixture) {
 		if err := s.a.RejectLogins(); err != nil {
@@ -203,6 +206,7 @@ func TestFlushRepeatsTheReleasesOfAShard(t *testing.T) {
 	})
 }
 
+// A read lock has a second key, which a hash tag keeps on the same shard. Names whose braces prevent that are rejected.
 func TestReadersMustBeOnTheShardOfTheirName(t *testing.T) {
 	onTwoShards(t, func(t *testing.T, s *ringFixture) {
 		for name, want := range map[string]error{

@@ -141,6 +141,7 @@ func TestStoredValueAndACancelledContext(t *testing.T) {
 	})
 }
 
+// Sending blocks for a second per node, which in total exceeds the requested 2.5 s.
 func TestExtendByValueThatComesTooLate(t *testing.T) {
 	modelNodes(3).run(t, func(c *client) {
 		value := c.mustAcquireAndDetach(tryLock)
@@ -149,7 +150,8 @@ func TestExtendByValueThatComesTooLate(t *testing.T) {
 	})
 }
 
-// R19: a catch-up could copy the key that the failed extension has prolonged.
+// The extension fails, but prolongs the key on node0. That key must be released, or it could be copied to a node that
+// catches up after a restart (R19).
 func TestExtendByValueReleasesWhatAMinorityHasKept(t *testing.T) {
 	embeddedNodes(3).run(t, func(c *client) {
 		value := c.mustAcquireAndDetach(tryLock)

@@ -88,6 +88,7 @@ func (c selfWrappingClient) NewNode(options node.Options) (owned *node.Redis, us
 	return owned, owned
 }
 
+// NewClients must use the client's NewNode method, which here names the node "its own".
 func TestClientMayMakeItsOwnNode(t *testing.T) {
 	modelNodes(1).run(t, func(f *client) {
 		c := &client{fleet: f.fleet}

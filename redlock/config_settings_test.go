@@ -99,7 +99,7 @@ func TestLimitsOfTheOptionsOfALock(t *testing.T) {
 	assertOnlyProblem(t, "without a limit", s.CheckLockTTL("TTL", settings.MaxDuration+1), "100 years")
 }
 
-func TestALockerOfOneGroupTakesOnlyItsOwnNamesAndProbes(t *testing.T) {
+func TestGroupAcceptsOnlyItsOwnNamesAndProbeNames(t *testing.T) {
 	t.Parallel()
 	longest := strings.Repeat("n", 64<<10)
 	for name, groupsThatTakeIt := range map[string]int{
@@ -118,6 +118,9 @@ func TestALockerOfOneGroupTakesOnlyItsOwnNamesAndProbes(t *testing.T) {
 	}
 }
 
+// The stall timeout is a third of the TTL or, with the restart guard, of a shorter minQuarantine, and at most 3 s. New
+// nodes get the default MaxTTL of 10 s if the TTL is shorter, or if it exceeds a minute without an explicit maxTTL or
+// best effort. Bootstrap uses an explicit maxTTL unchanged.
 func TestSettingsThatFollowFromTheTTL(t *testing.T) {
 	t.Parallel()
 	const second, minute = time.Second, time.Minute

@@ -59,7 +59,9 @@ func TestTheQuarantineOfNewNodesBeginsWithAnOpenLocker(t *testing.T) {
 	})
 }
 
-// The node is not watched while it has an epoch, so the flush falls between two checks that both find it new.
+// The time for which a Locker has watched a new node counts toward its quarantine (the head start), but a data loss
+// requires a full quarantine. The node is not watched while it has an epoch key, so the loss falls between two checks
+// that both find it new.
 func TestAHeadStartDoesNotOutlastALossOfData(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	losses := map[string]func(c *client){
@@ -199,8 +201,8 @@ func TestWaiterSendsFewRequestsDuringQuarantine(t *testing.T) {
 	})
 }
 
-// A Bootstrap that reached only some of the nodes may be repeated, but not when another node can have voted
-// or has lost its data since.
+// A Bootstrap that reached only some of the nodes may be repeated, but not when another node can have voted or has lost
+// its data since. Vouch is the request with which Bootstrap lets a node skip its quarantine.
 func TestPartialBootstrapCanBeRetried(t *testing.T) {
 	forEachCase(t, freshNodes(3), map[string]func(c *client){
 		"soon":                  nil,

@@ -52,6 +52,8 @@ func TestForceUnlockEndsMoreReadersThanInspectLists(t *testing.T) {
 	})
 }
 
+// ForceUnlock first reads the holders and then deletes them by value. Slow replies let the lock change hands between
+// these steps.
 func TestForceUnlockSparesAHolderThatArrivesBeforeTheDeletion(t *testing.T) {
 	type holders struct{ first, next acquireFunc }
 	forEachCase(t, embeddedNodes(3), map[string]holders{
@@ -74,6 +76,8 @@ func TestForceUnlockSparesAHolderThatArrivesBeforeTheDeletion(t *testing.T) {
 	})
 }
 
+// ForceUnlock first reads the holders and then deletes them by value. Between the operator's two steps, another
+// ForceUnlock finishes and a new holder acquires the lock.
 func TestOverlappingForceUnlocksSpareTheNextHolder(t *testing.T) {
 	modelNodes(3).run(t, func(c *client) {
 		c.mustTryLockAndSleep()
@@ -89,6 +93,8 @@ func TestOverlappingForceUnlocksSpareTheNextHolder(t *testing.T) {
 	})
 }
 
+// ForceUnlock first reads the holders and then deletes them by value. The read reaches node2 only after the lock has
+// changed hands, and the new value must be spared.
 func TestForceUnlockSparesTheNextHolderThatASlowNodeReports(t *testing.T) {
 	modelNodes(3).run(t, func(c *client) {
 		first := c.mustTryLockAndSleep()
@@ -134,6 +140,8 @@ func TestForceUnlockSparesAnAcquireThatIsInFlight(t *testing.T) {
 	})
 }
 
+// ForceUnlock first reads the holders and then deletes them by value. The holder unlocks between these steps, which
+// would otherwise keep the lock taken for its MinHold.
 func TestForceUnlockDeletesAMinHoldThatBeginsMeanwhile(t *testing.T) {
 	forEachValue(t, modelNodes(3), []bool{false, true}, func(c *client, downgradesFirst bool) {
 		holder := c.mustTryLockAndSleep(redlock.MinHold(time.Hour))
@@ -151,6 +159,7 @@ func TestForceUnlockDeletesAMinHoldThatBeginsMeanwhile(t *testing.T) {
 	})
 }
 
+// The holder has "x" on node0 and node1, and node2 has a foreign value. ForceUnlock must delete both values.
 func TestForceUnlockDeletesALeftoverKeyOnAMinority(t *testing.T) {
 	modelNodes(3).run(t, func(c *client) {
 		c.plantForeignLock(time.Hour, node2)

@@ -149,7 +149,7 @@ func (f *fleet) assertNoOwnKeys() {
 }
 
 // healAndAssertClean removes all link faults and sleeps until pending requests have finished, which takes at most a
-// second. It then checks that nothing is left on the nodes or in the Lockers.
+// second. It then checks that the Lockers are idle and that no lock or queue key is left, except foreign keys.
 func (f *fleet) healAndAssertClean() {
 	f.Helper()
 	for _, c := range f.clients {

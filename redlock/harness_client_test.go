@@ -168,8 +168,8 @@ func (c *client) acquireErr(acquire acquireFunc, opts ...redlock.LockOption) err
 	return errOf(acquire(c, background, opts...))
 }
 
-// mustTryLockAndSleep acquires "x" with TryLock, sleeps until the slower nodes have granted it too, and resets the
-// stopwatch.
+// mustTryLockAndSleep acquires "x" with TryLock, sleeps for 20 ms so that slower nodes can reply, and resets the
+// stopwatch. It does not check which nodes granted the lock.
 func (c *client) mustTryLockAndSleep(opts ...redlock.LockOption) *redlock.Lock {
 	c.Helper()
 	lock := c.mustAcquire(tryLock, opts...)

@@ -112,8 +112,9 @@ func TestForceUnlockDuringDowngrade(t *testing.T) {
 	})
 }
 
-// If no majority confirms a Downgrade, others may read already, so the lock is lost. Released says whether
-// others can take it, whichever value each node has.
+// If no majority confirms a Downgrade, others may read already, so the lock is lost. Released says whether others can
+// take it, whichever value each node has. The 27 cases deliver the Downgrade (a Resume request), drop it or drop its
+// reply on each of three nodes.
 func TestDowngradeWithoutQuorum(t *testing.T) {
 	for code := range 27 {
 		losses := []packetLoss{packetLoss(code % 3), packetLoss(code / 3 % 3), packetLoss(code / 9)}
@@ -164,8 +165,8 @@ func TestDowngradeKeepsUntil(t *testing.T) {
 	}
 }
 
-// A Resume puts the old value back if it is cancelled or its Locker is closed, at any half millisecond of
-// its round and of the write-back of its token.
+// A Resume puts the old value back if it is cancelled or its Locker is closed, at any half millisecond of its round and
+// of the write-back of its token. Together they take 12 ms.
 func TestResumeCancelled(t *testing.T) {
 	for _, end := range []error{context.Canceled, redlock.ErrClosed} {
 		forEachValue(t, modelNodes(5), timeSteps(40, ms/2), func(a *client, at time.Duration) {

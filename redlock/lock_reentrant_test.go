@@ -130,8 +130,6 @@ func TestNestedRLockWaitsForNodesThatHaveFailed(t *testing.T) {
 	})
 }
 
-// The following tests check that the advice in a self-deadlock error works.
-
 // selfDeadlock is a call, inner, that cannot be served while outer is held.
 type selfDeadlock struct {
 	outer, inner acquireFunc
@@ -194,6 +192,8 @@ func withOnlyY(c *client, outer *redlock.Lock, _ acquireFunc) error {
 	return multilock.New(c.Locker, "y").Do(outer.Context(), func(context.Context, *multilock.Lock) error { return nil })
 }
 
+// A self-deadlock error first advises independent goroutines to use a context created before the lock. With such a
+// context, the conflicting inner call must wait, and succeed after the outer lock is released.
 func TestGoroutineThatFollowsTheFirstAdviceWaitsForItsTurn(t *testing.T) {
 	forEachCase(t, embeddedNodes(3), selfDeadlocks, func(c *client, row selfDeadlock) {
 		request, endRequest := context.WithCancel(background)
@@ -214,6 +214,7 @@ func TestGoroutineThatFollowsTheFirstAdviceWaitsForItsTurn(t *testing.T) {
 	})
 }
 
+// A self-deadlock error tells a nested call what to do, such as using Reentrant or unlocking first. That must work.
 func TestNestedCallThatFollowsItsAdviceIsServed(t *testing.T) {
 	forEachCase(t, embeddedNodes(3), selfDeadlocks, func(c *client, row selfDeadlock) {
 		outer := c.mustAcquire(row.outer)

@@ -240,7 +240,8 @@ var callsByMethod = map[string]func(locker *redlock.Locker) error{
 	},
 }
 
-// The garbage collector may free a receiver while its method runs.
+// The garbage collector may free a receiver while its method runs. The Locker's anchor, the object whose collection
+// closes a dropped Locker, must stay reachable until each call returns.
 func TestCallKeepsItsLockerOpen(t *testing.T) {
 	for _, receiver := range []reflect.Type{reflect.TypeFor[*redlock.Locker](), reflect.TypeFor[*redlock.Semaphore]()} {
 		for method := range receiver.Methods() {

@@ -100,6 +100,8 @@ func TestShutdownWithADeadMinority(t *testing.T) {
 		})
 }
 
+// With a majority partitioned, Close reports only the unreleased locks that outlast the MaxTTL. Shutdown also reports
+// the short lock. Neither reports the detached lock.
 func TestCloseNamesTheLongLocksThatStayTaken(t *testing.T) {
 	embeddedNodes(3).run(t, func(f *client) {
 		c := f.newDirectClient(redlock.WithKeyPrefix("app:"), redlock.WithNodeNames("node1", "node2", "node3"))

@@ -226,6 +226,8 @@ func TestJoinLeavesItsOtherLocksAloneWhileOneIsHeld(t *testing.T) {
 	})
 }
 
+// The Join needs "x" on two separate fleets. After four attempts, it stops acquiring the free lock on the healthy
+// fleet.
 func TestJoinLeavesItsOtherLocksAloneWhileALockerIsDown(t *testing.T) {
 	modelNodes(1).run(t, func(c *client) {
 		lockers, joined := joinOfNewLockers(c.T, 2)
@@ -235,6 +237,7 @@ func TestJoinLeavesItsOtherLocksAloneWhileALockerIsDown(t *testing.T) {
 	})
 }
 
+// The Join needs "x" on two separate fleets. After four attempts, it waits for the contended lock alone.
 func TestJoinWithFailOnNoQuorumLeavesItsFreeLockAloneToo(t *testing.T) {
 	modelNodes(1).run(t, func(c *client) {
 		lockers, joined := joinOfNewLockers(c.T, 2)
@@ -244,6 +247,8 @@ func TestJoinWithFailOnNoQuorumLeavesItsFreeLockAloneToo(t *testing.T) {
 	})
 }
 
+// The Join needs "x" on two separate fleets. While the second is down, each retry still starts with the first, and so
+// notices the holder that appears there.
 func TestJoinTryLockKeepsItsOrderWhileItWaitsForNodes(t *testing.T) {
 	modelNodes(1).run(t, func(c *client) {
 		lockers, joined := joinOfNewLockers(c.T, 2)

@@ -232,7 +232,8 @@ func forEachMomentOfRenewal(t *testing.T, n time.Duration, inject func(c *client
 	})
 }
 
-// An Unlock during a renewal leaves no key, and nothing is sent after it.
+// An Unlock during a renewal leaves no key, and nothing is sent after it. The test interrupts each of the first three
+// renewals. The key was deleted on node1 and node3, and the second renewal restores (repairs) it.
 func TestUnlockRacesWithRenewal(t *testing.T) {
 	for name, inject := range map[string]func(c *client){
 		"in order":     func(*client) {},
@@ -252,7 +253,7 @@ func TestUnlockRacesWithRenewal(t *testing.T) {
 	}
 }
 
-// A Detach during a renewal deletes no key.
+// A Detach during a renewal deletes no key. The test interrupts the third renewal, when all five nodes have the key.
 func TestDetachRacesWithRenewal(t *testing.T) {
 	for _, stall := range []time.Duration{0, 3 * ms} {
 		forEachMomentOfRenewal(t, 3, func(c *client) { c.setLinks(blockSend(stall)) }, func(c *client, lock *redlock.Lock) {
@@ -326,7 +327,8 @@ func TestRevocationOfManyLocks(t *testing.T) {
 	})
 }
 
-// The third node lacks the lock, and a competitor's key is there when the first repair comes.
+// A repair restores a held lock's key on a node that lacks it. A foreign key blocks the first repair on node2, so the
+// repair must be retried after that key expires.
 func TestBlockedRepairIsRepeated(t *testing.T) {
 	forEachCase(t, modelNodes(3), map[string]redlock.LockOption{
 		"renewed": nil,
@@ -342,6 +344,8 @@ func TestBlockedRepairIsRepeated(t *testing.T) {
 	})
 }
 
+// After node0 loses its data, the renewal needs to restore (repair) the key on node2, where a foreign key blocks it.
+// The lock is lost only if that key stays.
 func TestBlockedRepairIsNoProofOfALoss(t *testing.T) {
 	holdWithBlockedRepair := func(c *client, foreignKeyStays time.Duration) *redlock.Lock {
 		c.plantForeignLock(defaultTTL/3+foreignKeyStays, node2)
@@ -358,6 +362,7 @@ func TestBlockedRepairIsNoProofOfALoss(t *testing.T) {
 	})
 }
 
+// Another client has the key on two of three nodes, so the first renewal must report the lock as lost.
 func TestRepairThatMeetsTheNextHolderEndsTheLock(t *testing.T) {
 	modelNodes(3).run(t, func(c *client) {
 		c.plantForeignLock(defaultTTL, node2)
@@ -448,6 +453,7 @@ func (f *fleet) countLostAfterNearNodeFails(count int, longestTTL, span time.Dur
 func TestLocksWithDifferentTTLsSurviveOnANearAndAFarNode(t *testing.T) {
 	t.Parallel()
 	modelNodes(3).run(t, func(c *client) {
-		c.assertEqual("lost locks", c.countLostAfterNearNodeFails(4000, 3*sec, 300*ms), 0)
+		const locks, longestTTL, ttlSpread = 4000, 3 * sec, 300 * ms
+		c.assertEqual("lost locks", c.countLostAfterNearNodeFails(locks, longestTTL, ttlSpread), 0)
 	})
 }

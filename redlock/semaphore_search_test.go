@@ -224,7 +224,8 @@ func (c *client) withEndlessListing() *client {
 	}, retryEvery(10*ms))
 }
 
-// A listing has three pages of 6 ms each, so the second attempt lasts from 28 ms to 46 ms.
+// The nodes list different free slots, so the search for a permit never succeeds. A listing has three pages of 6 ms
+// each and the backoff is 10 ms, so the second attempt lasts from 28 ms to 46 ms.
 func TestListingOfManyPagesEndsWithItsCall(t *testing.T) {
 	const permits = 1000
 	modelNodes(3).subtest(t, "the Wait", func(direct *client) {

@@ -218,7 +218,8 @@ func (n suspendingLink) Suspended() bootclock.Asleep {
 	return asleep
 }
 
-// The lock may expire after Unlock has found it held. A nil result must still mean that the MinHold is in place.
+// The lock may expire after Unlock has found it held. A nil result must still mean that the MinHold is in place. Once
+// armed, the link suspends the host for a TTL just after the next reading of the clock.
 func TestMinHoldOfALockThatExpiresDuringUnlock(t *testing.T) {
 	modelNodes(3).run(t, func(other *client) {
 		var armed atomic.Bool

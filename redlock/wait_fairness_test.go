@@ -318,7 +318,10 @@ func TestWaiterRetriesIfNodesLackPoll(t *testing.T) {
 	})
 }
 
-// Wait does not count the time for which the machine is suspended, so the queue entry must survive the suspension.
+// Wait does not count the time for which the machine is suspended, so a call with a one-minute Wait must stay queued
+// after an hour's suspension. Only the waiter's boot clock advances, so nothing expires on the nodes in that hour. An
+// entry that is not refreshed expires after three heartbeats; after four, the call must still get the lock within 50 ms
+// of the Unlock.
 func TestQueueEntrySurvivesSuspension(t *testing.T) {
 	embeddedNodes(3).run(t, func(c *client) {
 		_, held, pending := c.enqueueBehindHolder(redlock.Wait(time.Minute))
@@ -385,7 +388,7 @@ func countServedUnderOverload(f *client, acquire acquireAnyFunc, limit func() (c
 }
 
 // A queue must make progress even if its first waiters are always about to give up, whether by deadline or
-// cancellation.
+// cancellation. A call starts every 2 ms, and successes are counted for 200 ms once a backlog has built up.
 func TestQueueProgressesWhileWaitersTimeOut(t *testing.T) {
 	t.Parallel()
 	const timeout = 100 * ms

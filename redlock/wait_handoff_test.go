@@ -211,7 +211,7 @@ func (c *client) enqueueBehindSubscribedHolder(permits int) (held *redlock.Lock,
 }
 
 // The waiter's Locker is partitioned during the handoff, and the call gives up. After the partition heals, the next
-// waiter must get the lock without waiting for the key to expire.
+// waiter must get the lock without waiting for the key to expire. Zero permits means a plain lock.
 func TestKeyHandedToADepartedWaiterIsFound(t *testing.T) {
 	for _, permits := range []int{0, 2, 101} {
 		for _, anotherWaits := range []bool{false, true} {
@@ -250,6 +250,7 @@ func TestKeyHandedOffAfterItsReturnIsReleasedAgain(t *testing.T) {
 	})
 }
 
+// After the node has stalled, a handoff through Pub/Sub must still take only one round trip (2 ms) from the Unlock.
 func TestSubscriptionOutlastsAStall(t *testing.T) {
 	embeddedNodes(1).run(t, func(c *client) {
 		first := c.mustAcquire(blockingLock)
@@ -272,7 +273,8 @@ func (c *client) partitionFrom(i int) {
 	c.setLinks(dropMessages, i)
 }
 
-// The holder's value stays on the third node, which only the waiter reaches.
+// The holder's value stays on the third node, which only the waiter reaches. The waiter needs that node for a quorum,
+// so it must release the value itself. Zero permits means a plain lock.
 func TestWaiterReleasesWhatTheHolderCannotReach(t *testing.T) {
 	forEachValue(t, embeddedNodes(3), []int{0, 2}, func(c *client, permits int) {
 		held, _, pending := c.enqueueBehindSubscribedHolder(permits)
@@ -345,7 +347,8 @@ func TestBothSidesOfAPartitionGetTurns(t *testing.T) {
 	})
 }
 
-// The holder has never waited, and so is not subscribed.
+// A holder that cannot reach node2 asks the waiter to release its values there (a relay). The waiter must send one
+// release per value. The holder has never waited, and so is not subscribed.
 func TestEachRelayedValueIsReleasedOnce(t *testing.T) {
 	embeddedNodes(3).run(t, func(c *client) {
 		holder := c.newDirectClient()

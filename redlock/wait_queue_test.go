@@ -127,7 +127,8 @@ func encodeMessage(parts ...string) (text string) {
 	return text
 }
 
-// Messages may come twice, late, or for a value that nobody waits for.
+// Messages may come twice, late, or for a value that nobody waits for. The fields of a message are time, kind, key,
+// value, token and next waiter.
 func TestStrayMessages(t *testing.T) {
 	embeddedNodes(5).subtest(t, "twice, and again later", func(a *client) {
 		b, held, pending := a.enqueueBehindHolder()
@@ -187,7 +188,7 @@ func TestWaiterRetriesIfANodeLacksPubSub(t *testing.T) {
 }
 
 // All slots are deleted without notification, and the waiter then receives an unusual message. Each case says whether
-// that message makes it start a round.
+// that message makes it start a round. The fields of a message are time, kind, key, value, token and next waiter.
 func TestMessagesAboutSlots(t *testing.T) {
 	const family, future = "x:{x}:permit", "9999999999999999"
 	type row struct {
