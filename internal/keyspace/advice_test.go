@@ -14,6 +14,7 @@ func TestAdviceCanBePastedIntoAShell(t *testing.T) {
 	require.Equal(t, "escapes", Namespace("a\t~ \\\u200bb").Flag(), ` --namespace=$'a\011~ \134\342\200\213b'`)
 }
 
+// A slot is one permit of a semaphore, with a key such as "{s}:permit:1". ParseSlot returns any other key unchanged.
 func TestParseSlotRejectsSimilarKeys(t *testing.T) {
 	t.Parallel()
 	for _, key := range []string{"{s}:permit:", "{s}:permit1", "{s}:permit:x1", "{s}:permits:1", "s:permit:1", "{s}:1"} {

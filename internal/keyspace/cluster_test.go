@@ -10,7 +10,8 @@ import (
 	"github.com/quorumlock/redlock/internal/keyspace"
 )
 
-// Clients of all versions must agree on these numbers and names.
+// Clients of all versions must agree on these numbers and names. VoterSlots(voters, group, groups) returns the hash
+// slots that act as a group's nodes on a Redis Cluster.
 func TestVotersAndGroupsNeverChange(t *testing.T) {
 	for got, want := range map[string]string{
 		fmt.Sprint(keyspace.VoterSlots(1, 0, 1)):                         "[16320]",

@@ -8,6 +8,8 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
+// An epoch is the restart guard's record on a node: "identity|maxTTL|layout|admitted|quarantine|floor". The identity
+// must be lowercase hexadecimal, and times in ms must fit in a time.Duration.
 func TestMalformedEpochs(t *testing.T) {
 	t.Parallel()
 	for _, text := range []string{
@@ -18,6 +20,8 @@ func TestMalformedEpochs(t *testing.T) {
 	}
 }
 
+// A node records TTLs in a sorted set. A member is a TTL in ms, and its score is the Unix time in ms by which those
+// locks have expired. The suffix ".0" marks long locks, whose TTL exceeds the MaxTTL.
 func TestRecordedTTLs(t *testing.T) {
 	t.Parallel()
 	until := time.UnixMilli(5000)
@@ -41,7 +45,8 @@ func encodeMessage(parts ...string) (text string) {
 	return text
 }
 
-// Any client can publish to the channel, so text that messages.lua would not produce must be rejected.
+// Any client can publish to the channel, so text that messages.lua would not produce must be rejected. A message
+// consists of a time, kind, key, value, token, next waiter and an optional number, each encoded as "length:text".
 func TestMalformedMessages(t *testing.T) {
 	t.Parallel()
 	good := encodeMessage("17", "granted", "k", "v", "5", "60000|w")

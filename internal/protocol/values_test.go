@@ -31,6 +31,7 @@ func TestIndexOfSlotFor(t *testing.T) {
 	}
 }
 
+// A waiter's name in a queue has the format "TTL in ms|lock value".
 func TestParseWaiterNameRequiresATTLAndASeparator(t *testing.T) {
 	t.Parallel()
 	for name, isName := range map[string]bool{"1|v": true, "1|": true, "1": false, "x|v": false, "|v": false} {
@@ -66,6 +67,8 @@ func TestReaderAndMarkerValuesAreRecognised(t *testing.T) {
 	}
 }
 
+// An epoch is the restart guard's record on a node: "identity|maxTTL|layout|admitted|quarantine|floor", with times in
+// ms. The floor for fencing tokens is empty until the node has caught up.
 func TestParseEpoch(t *testing.T) {
 	t.Parallel()
 	for _, layout := range []Layout{{N: 5, Groups: 1}, {N: 3, Groups: 2, Group: 1}} {

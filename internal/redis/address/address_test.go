@@ -113,6 +113,7 @@ var validAddresses = map[string]string{
 	"redis+sentinel://a/m?sentinel_username=s&sentinel_password=q": "a:26379 master=m sentinels={s q}",
 }
 
+// Each address must yield the endpoints and non-default settings that validAddresses lists for it.
 func TestParseValidAddresses(t *testing.T) {
 	for text, want := range validAddresses {
 		a, err := Parse(text)

@@ -116,12 +116,16 @@ func TestFleetSettingsOfAnAddressList(t *testing.T) {
 	}
 }
 
-// An application may request more groups than its address specifies.
-func TestFleetRefusesMoreVotersThanAClusterHas(t *testing.T) {
-	_, err := Fleet([]*Address{mustParse(t, "redis+cluster://h")}, 0, 34)
+// An application may request more groups than its address specifies. Each group has 3 voters by default, so 34 groups
+// exceed the limit of 100 voters per cluster (keyspace.MaxVoters).
+func TestFleetRejectsGroupsThatExceedTheVoterLimit(t *testing.T) {
+	const group, groups = 0, 34
+	_, err := Fleet([]*Address{mustParse(t, "redis+cluster://h")}, group, groups)
 	require.ErrorContains(t, err, "34 groups of 3 voters")
 }
 
+// The expected value lists the endpoint and non-default settings of the proxy URL. Credentials appear as {user
+// password}. Those under "asked" are sent only if the server demands authentication.
 func TestURLOfProxyPreservesLockSettings(t *testing.T) {
 	for text, wantText := range map[string]string{
 		"redis://h":                                "p:1",

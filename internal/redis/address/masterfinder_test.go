@@ -92,6 +92,8 @@ func TestFirstReportDoesNotDecide(t *testing.T) {
 	require.Equal(t, "master", findMaster(t, finder), "new")
 }
 
+// SENTINEL MASTER is denied, so the finder cannot compare configuration epochs. Sentinels b and c report "new", and
+// outvote the only listed Sentinel, which still reports "old".
 func TestMajorityOfSentinelsDecidesWithoutEpochs(t *testing.T) {
 	t.Parallel()
 	a, b, c := startThreeSentinels(t)
@@ -231,6 +233,8 @@ func TestListedSentinelsDetermineTheDeployment(t *testing.T) {
 	require.Eventually(t, hangTimeout, "the old deployment is disconnected", func() bool { return len(b.connections()) == 0 })
 }
 
+// Repeated lookups reuse the connection to a Sentinel. The finder reconnects once after the Sentinel has closed it, and
+// once after it has been idle for too long.
 func TestLookupsShareOneConnection(t *testing.T) {
 	t.Parallel()
 	a, _, _ := startThreeSentinels(t)
@@ -250,6 +254,8 @@ func TestLookupsShareOneConnection(t *testing.T) {
 	require.Equal(t, "connections after a long pause", a.accepted.Load(), int64(3))
 }
 
+// Sentinel a announces its peer b. The finder already reaches a Sentinel with b's ID at a listed address, so it must
+// not ask the announced address for the master too.
 func TestSentinelWithTwoAddressesIsAskedOnce(t *testing.T) {
 	t.Parallel()
 	a, b, _ := startThreeSentinels(t)

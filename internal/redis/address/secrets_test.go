@@ -54,6 +54,8 @@ func randomPassword(random *rand.Rand) string {
 	return password
 }
 
+// The passwords contain unescaped separators. No part of one may end up in a parse error, or in a field that names or
+// selects a node.
 func TestNoPasswordIsShownOrDialled(t *testing.T) {
 	t.Parallel()
 	random := rand.New(rand.NewPCG(1, 2))

@@ -91,6 +91,8 @@ func TestFailoverClientDialsOnlyASingleMaster(t *testing.T) {
 	}
 }
 
+// Each map key is the expected name. A voter can query other cluster members only if it discovers them through seeds.
+// The second cluster has a ClusterSlots callback instead, and so gets a placeholder name.
 func TestVoterIsNamedByItsSeedAndAsksOnlyAnnouncedMembers(t *testing.T) {
 	for name, c := range map[string]Cluster{"seed:1/slot-7": new(fakeNetwork).cluster("seed:1", "other:1"), "cluster:6379/slot-7": clusterWithSlots(nil, nil)} {
 		client, slot := c.NewVoter(driver.HashSlot{Number: 7})
@@ -100,6 +102,8 @@ func TestVoterIsNamedByItsSeedAndAsksOnlyAnnouncedMembers(t *testing.T) {
 	}
 }
 
+// The seed reports a master with the node ID "id". If the server at that address reports only unknown IDs ("stranger"),
+// it belongs to another cluster.
 func TestNewConnectionRunsOnConnectAndChecksItsCluster(t *testing.T) {
 	errOnConnect := errors.New("the application's OnConnect has failed")
 	for name, c := range map[string]struct {
@@ -107,14 +111,14 @@ func TestNewConnectionRunsOnConnectAndChecksItsCluster(t *testing.T) {
 		masterReply  string
 		wantErr      string
 	}{
-		"the same cluster": {nil, allSlotsAt("master", "replica", "id"), "<nil>"},
-		"another cluster":  {nil, allSlotsAt("master", "replica", "stranger"), errOtherCluster.Error()},
+		"the same cluster": {nil, clusterSlotsReply("master", "replica", "id"), "<nil>"},
+		"another cluster":  {nil, clusterSlotsReply("master", "replica", "stranger"), errOtherCluster.Error()},
 		"a refusal":        {nil, "-NOPERM no right\r\n", "NOPERM no right"},
-		"OnConnect fails":  {errOnConnect, allSlotsAt("master", "replica", "id"), errOnConnect.Error()},
+		"OnConnect fails":  {errOnConnect, clusterSlotsReply("master", "replica", "id"), errOnConnect.Error()},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			n := newFakeNetwork(t)
-			n.slotsReplies.Store("seed:1", allSlotsAt("master", "replica", "id"))
+			n.slotsReplies.Store("seed:1", clusterSlotsReply("master", "replica", "id"))
 			n.slotsReplies.Store("master:1", c.masterReply)
 			isFirst := true
 			onConnect := func(context.Context, *redis.Conn) error {
@@ -158,7 +162,8 @@ func TestMasterAddressIsCachedLongerForSubscriptions(t *testing.T) {
 	})
 }
 
-// None of the four servers replies. The locator queries them one at a time, with a growing delay in between.
+// None of the four servers replies. The locator queries them one at a time, with a growing delay in between. Each
+// pending query adds half of the 100 ms timeout to that delay.
 func TestLocatorAsksEachServerOnceAndWaitsLongerForEach(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newFakeNetwork(t)
@@ -219,10 +224,13 @@ func TestVoterReportsWhyNoSeedHasNamedItsMaster(t *testing.T) {
 	}
 }
 
+// The seed listens on port 2, and its CLUSTER SLOTS reply lists a master with an empty host and port 1. The locator
+// must combine the seed's host with the master's port.
 func TestMasterWithoutAHostUsesTheSeedHost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		const masterHost, replicaHost, masterID = "", "replica", "id"
 		n := newFakeNetwork(t)
-		n.slotsReplies.Store("seed:2", allSlotsAt("", "replica", "id"))
+		n.slotsReplies.Store("seed:2", clusterSlotsReply(masterHost, replicaHost, masterID))
 		requireMaster(t, &locator{cluster: n.cluster("seed:2")}, "seed:1")
 	})
 }

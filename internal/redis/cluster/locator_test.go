@@ -85,9 +85,9 @@ func (n *fakeNetwork) dial(_ context.Context, _, addr string) (net.Conn, error) 
 	return client, nil
 }
 
-// allSlotsAt returns the CLUSTER SLOTS reply of a cluster with one master, which has the given ID, and one replica.
-// Both use port 1.
-func allSlotsAt(masterHost, replicaHost, id string) string {
+// clusterSlotsReply returns the CLUSTER SLOTS reply of a cluster with one master, which has the given ID, and one
+// replica. Both use port 1.
+func clusterSlotsReply(masterHost, replicaHost, id string) string {
 	server := func(host, id string) string {
 		return fmt.Sprintf("*3\r\n$%d\r\n%s\r\n:1\r\n$%d\r\n%s\r\n", len(host), host, len(id), id)
 	}
@@ -106,7 +106,7 @@ func TestLocatorSkipsSeedsThatHangOrAreDown(t *testing.T) {
 		n := newFakeNetwork(t)
 		n.slotsReplies.Store("10.0.0.1:1", noReply)
 		n.slotsReplies.Store("10.0.0.2:1", "*0\r\n")
-		n.slotsReplies.Store("10.0.0.3:1", allSlotsAt("10.0.0.8", "10.0.0.9", "id"))
+		n.slotsReplies.Store("10.0.0.3:1", clusterSlotsReply("10.0.0.8", "10.0.0.9", "id"))
 		for range 20 {
 			began := time.Now()
 			requireMaster(t, &locator{cluster: n.cluster("10.0.0.1:1", "10.0.0.2:1", "10.0.0.3:1", "10.0.0.4:1")}, "10.0.0.8:1")
@@ -125,12 +125,12 @@ func TestLocatorOutlastsItsSeedButIgnoresAnotherCluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newFakeNetwork(t)
 		l := &locator{cluster: n.cluster("10.0.0.1:1")}
-		n.slotsReplies.Store("10.0.0.1:1", allSlotsAt("10.0.0.8", "10.0.0.9", "id"))
+		n.slotsReplies.Store("10.0.0.1:1", clusterSlotsReply("10.0.0.8", "10.0.0.9", "id"))
 		requireMaster(t, l, "10.0.0.8:1")
 
 		n.slotsReplies.Delete("10.0.0.1:1")
-		n.slotsReplies.Store("10.0.0.8:1", allSlotsAt("10.0.0.8", "10.0.0.7", "stranger"))
-		n.slotsReplies.Store("10.0.0.9:1", allSlotsAt("10.0.0.9", "10.0.0.8", "id"))
+		n.slotsReplies.Store("10.0.0.8:1", clusterSlotsReply("10.0.0.8", "10.0.0.7", "stranger"))
+		n.slotsReplies.Store("10.0.0.9:1", clusterSlotsReply("10.0.0.9", "10.0.0.8", "id"))
 		for range 20 {
 			requireMaster(t, l, "10.0.0.9:1")
 		}

@@ -8,6 +8,8 @@ import (
 	"github.com/quorumlock/redlock/internal/redis/driver"
 )
 
+// A member that CLUSTER SLOTS has listed is reached at the listed address. Any other member is reached by its hostname
+// only if the master is too. An empty or loopback host is replaced with the master's.
 func TestAddressOfAMember(t *testing.T) {
 	for _, c := range []struct {
 		master string

@@ -18,6 +18,7 @@ type failingSocket struct {
 	syscall.Conn
 }
 
+// Both fakes write one byte and return io.ErrShortWrite. Only failingSocket implements syscall.Conn.
 func TestWritesAreReportedAndTheSocketStaysVisible(t *testing.T) {
 	for conn, wantSocket := range map[net.Conn]bool{failingConn{}: false, failingSocket{}: true} {
 		reports := 0
@@ -31,6 +32,7 @@ func TestWritesAreReportedAndTheSocketStaysVisible(t *testing.T) {
 	}
 }
 
+// After a successful dial, the write must reach failingConn, which always returns io.ErrShortWrite.
 func TestFailedDialIsReportedWhenTheConnectionIsUsed(t *testing.T) {
 	for dialErr, wantErr := range map[error]error{syscall.ECONNREFUSED: syscall.ECONNREFUSED, nil: io.ErrShortWrite} {
 		dial := WithoutDialErrors(func(context.Context, string, string) (net.Conn, error) { return failingConn{}, dialErr })

@@ -34,7 +34,8 @@ func measureEcho(ctx context.Context, client driver.Client, limit time.Duration)
 }
 
 // The application's client ignores deadlines. A driver.Patient pipeline still returns on time, because it is left
-// running in the background. Only one pipeline at a time can be abandoned like this.
+// running in the background. Only one pipeline at a time can be abandoned like this. Every pipeline takes lenderDelay,
+// and measureEcho returns how long a call with the given timeout blocks.
 func TestOnlyOnePatientPipelineIsAbandoned(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client := newSlowBorrowedClient(t, redis.NewClient(&redis.Options{Addr: "127.0.0.1:1", Dialer: refuseDial}))
@@ -77,6 +78,8 @@ func TestCloseWaitsOnlyForThePipelinesOfARing(t *testing.T) {
 	})
 }
 
+// The application's client (the lender) is wrapped, so the adapter borrows its connections. The test sends one pipeline
+// with a 1 s deadline. A second pipeline is the background connection attempt.
 func TestBorrowedClientConnectsInTheBackgroundOnlyAfterATimeout(t *testing.T) {
 	for name, c := range map[string]struct {
 		takes         time.Duration

@@ -48,6 +48,7 @@ func TestDedicatedConnectionsIgnoreApplicationTuning(t *testing.T) {
 	})
 }
 
+// In a Target, Deaf means that the client cannot subscribe, and Pooled that each batch may use a different connection.
 func TestTargetOfEachKindOfClient(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		plain := redis.NewClient(&redis.Options{Addr: "127.0.0.1:1", DB: 2, TLSConfig: new(tls.Config), Dialer: refuseDial})
@@ -231,6 +232,7 @@ func TestConnectionOfASlowOnConnectIsLeftForTheNextRequest(t *testing.T) {
 	})
 }
 
+// The server never answers GET. The call must end at its deadline or after the 1 s node timeout, whichever is earlier.
 func TestEachRoundTripEndsAfterTheNodeTimeoutOrTheDeadline(t *testing.T) {
 	for deadline, wantWait := range map[time.Duration]time.Duration{time.Millisecond: time.Millisecond, time.Hour: time.Second} {
 		synctest.Test(t, func(t *testing.T) {

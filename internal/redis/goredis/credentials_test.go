@@ -98,6 +98,7 @@ func (overtakingStream) Subscribe(l auth.CredentialsListener) (auth.Credentials,
 	return auth.NewBasicCredentials("app", "old"), func() error { return nil }, nil
 }
 
+// The provider pushes the password "new" before its Subscribe method returns the initial password "old".
 func TestInitialCredentialsDoNotReplaceNewerOnes(t *testing.T) {
 	c := newCredentials(t.Context(), &redis.Options{StreamingCredentialsProvider: overtakingStream{}}, time.Minute)
 	_, password, err := c.fetch(t.Context())

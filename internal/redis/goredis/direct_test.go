@@ -59,6 +59,8 @@ func (f *directFixture) requireUsableConn() {
 	require.Equal(f.T, "the next reply", next.waitForResults(), "next")
 }
 
+// A direct exchange does its I/O on the calling goroutine. If it succeeds within driver.DirectWait, it returns no
+// finish function. Its expired read deadline must not affect the next pipeline.
 func TestDirectExchangeReadsAPromptReply(t *testing.T) {
 	withDirectConn(t, func(f *directFixture) {
 		f.replyAfter(time.Millisecond, "+value\r\n")
@@ -70,6 +72,8 @@ func TestDirectExchangeReadsAPromptReply(t *testing.T) {
 	})
 }
 
+// ExchangeDirectly returns as soon as it sees a partial reply, or after driver.DirectWait if nothing arrives. The
+// finish function that it returns must read the rest.
 func TestDirectExchangeResumesAReplyThatStallsAtAnyByte(t *testing.T) {
 	const reply = "$5\r\nvalue\r\n"
 	for split := range len(reply) {
@@ -89,6 +93,7 @@ func TestDirectExchangeResumesAReplyThatStallsAtAnyByte(t *testing.T) {
 	}
 }
 
+// GET b is sent while ExchangeDirectly waits for the reply to GET a. Both replies arrive in one write.
 func TestDirectExchangeLeavesTheReplyOfALaterPipeline(t *testing.T) {
 	second := strings.Repeat("b", 5000) // This exceeds the buffer of bufferParser.
 	withDirectConn(t, func(f *directFixture) {
@@ -101,6 +106,8 @@ func TestDirectExchangeLeavesTheReplyOfALaterPipeline(t *testing.T) {
 	})
 }
 
+// ExchangeDirectly blocks for at most driver.DirectWait, and the finish function that it returns reports the error.
+// wantTime covers both calls.
 func TestDirectExchangeReportsFailures(t *testing.T) {
 	const failsAt = time.Millisecond
 	interrupt := func(f *directFixture) { f.client.(driver.Interrupter).Interrupt() }
@@ -125,6 +132,7 @@ func TestDirectExchangeReportsFailures(t *testing.T) {
 	}
 }
 
+// ExchangeDirectly must return immediately for a large command, and leave the write to its finish function.
 func TestDirectExchangeDefersAWriteThatCouldBlock(t *testing.T) {
 	withDirectConn(t, func(f *directFixture) {
 		finish := f.getAndRequireBlocked(strings.Repeat("a", maxDirectWrite), 0)
@@ -158,6 +166,8 @@ func TestDirectExchangeDoesNotReadAfterAFailedWrite(t *testing.T) {
 	})
 }
 
+// After the password of the user "app" changes, ExchangeDirectly must return immediately, and leave both AUTH and GET
+// to its finish function.
 func TestDirectExchangeDefersAuthenticationWithNewCredentials(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &directFixture{T: t, server: newScriptedServer(), results: make([]wire.Result, 1)}
@@ -196,6 +206,8 @@ func TestOnlyTheTimeoutOfADirectReadIsSoft(t *testing.T) {
 	})
 }
 
+// A direct exchange runs on the caller's goroutine and must return quickly. It is therefore disabled if the application
+// has supplied a hook, Limiter or connection wrapper, which might block.
 func TestDirectExchangeRunsNoApplicationCode(t *testing.T) {
 	t.Parallel()
 	tcp := new(net.TCPConn)

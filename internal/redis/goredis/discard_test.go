@@ -67,6 +67,7 @@ func (c tunnel) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
+// The tunnel ignores deadlines and drops writes, so Close would block forever if it waited for a reply.
 func TestDiscardingAConnectionWithoutDeadlinesDoesNotWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := newScriptedServer()

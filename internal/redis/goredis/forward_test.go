@@ -16,7 +16,8 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-// The hook retries after BUSY. Its retry is rejected if a later pipeline has been written in the meantime.
+// The hook retries after BUSY. Its retry is rejected if a later pipeline has been written in the meantime. Once a hook
+// is known to retry, Exchange stops calling onWritten, which would invite the next pipeline to overtake a retry.
 func TestHookRetriesOnlyWhileThatKeepsTheOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := newScriptedServer()
@@ -43,6 +44,8 @@ func TestHookRetriesOnlyWhileThatKeepsTheOrder(t *testing.T) {
 	})
 }
 
+// The caller must get the results of its own two commands, whatever the hook sends. wantReports counts the calls of
+// Exchange's onWritten callback, which signals that the next pipeline may be sent before the replies arrive.
 func TestHooksMayChangeAPipeline(t *testing.T) {
 	for name, test := range map[string]struct {
 		hook         pipelineHook

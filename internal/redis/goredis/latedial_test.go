@@ -129,6 +129,8 @@ func startDialToFrozenServer(t *testing.T, servers *tlsServers, d *dialer) {
 	require.Equal(t, "dial to the frozen server", err, context.DeadlineExceeded)
 }
 
+// While a dial to a frozen server is pending, the address moves to a server whose TLS handshake outlasts several
+// requests. Those requests must share one handshake instead of restarting it.
 func TestSlowSuccessorGetsOneHandshake(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		servers := tlsServers{handshakeTimes: map[string]time.Duration{"next": slowHandshake}}
@@ -141,6 +143,7 @@ func TestSlowSuccessorGetsOneHandshake(t *testing.T) {
 	})
 }
 
+// Dials alternate between the addresses a and b, and each TLS handshake outlasts several requests.
 func TestSlowServerGetsOneHandshakeAtEachOfItsAddresses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		servers := tlsServers{handshakeTimes: map[string]time.Duration{"a": slowHandshake, "b": slowHandshake}}
@@ -151,6 +154,8 @@ func TestSlowServerGetsOneHandshakeAtEachOfItsAddresses(t *testing.T) {
 	})
 }
 
+// A dial to a frozen server continues after its request has timed out. The address then moves to "next", which refuses
+// connections because it has no entry in handshakeTimes.
 func TestLateDialDoesNotHideTheErrorOfASuccessor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		servers := tlsServers{handshakeTimes: map[string]time.Duration{}}
@@ -162,6 +167,8 @@ func TestLateDialDoesNotHideTheErrorOfASuccessor(t *testing.T) {
 	})
 }
 
+// The dial to the frozen server cannot be traced or cancelled, so it delays the next dial until the dial timeout. The
+// first request has already used d.maxWait of that time.
 func TestDialerThatIgnoresItsContextBlocksOnlyForTheDialTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const handshakeTime = time.Millisecond
@@ -174,6 +181,8 @@ func TestDialerThatIgnoresItsContextBlocksOnlyForTheDialTimeout(t *testing.T) {
 	})
 }
 
+// A late dial is one that continues after its request has timed out. It normally prevents a second TLS handshake with
+// the same server. Once a permitted second handshake succeeds, the late dial must not delay further dials.
 func TestRepeatedHandshakeReplacesALateDialToTheSameAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		servers := tlsServers{handshakeTimes: map[string]time.Duration{}}
@@ -209,6 +218,8 @@ func TestHedgeUsesTheConnectionToAnotherServer(t *testing.T) {
 	})
 }
 
+// The TLS handshake outlasts several requests. It must not be mistaken for an unresponsive Sentinel, which would start
+// a second dial.
 func TestSlowMasterBehindSentinelGetsOneHandshake(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		servers := tlsServers{handshakeTimes: map[string]time.Duration{"slow": slowHandshake}}

@@ -98,6 +98,8 @@ func TestProviderIsAskedOnceAMinuteEvenIfItFails(t *testing.T) {
 	})
 }
 
+// The provider hangs. A connection waits 1 s for it, which is half the node timeout. The first connection may wait
+// longer, until 1 s before its deadline.
 func TestOnlyTheFirstConnectionWaitsLongForTheProvider(t *testing.T) {
 	for deadline, wantFirstWait := range map[time.Duration]time.Duration{
 		0: time.Second, time.Millisecond: time.Second, 9 * time.Second: 8 * time.Second,
@@ -155,6 +157,8 @@ func (s *failingStream) Subscribe(l auth.CredentialsListener) (auth.Credentials,
 	return s.fakeProvider.Subscribe(l)
 }
 
+// Only the provider's first Subscribe call fails. The second fetch subscribes again, and the third reuses that
+// subscription.
 func TestSubscriptionToCredentialsIsRepeatedOnlyAfterAFailure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		stream := new(failingStream)

@@ -16,6 +16,7 @@ import (
 	"github.com/quorumlock/redlock/internal/test/testnode"
 )
 
+// The lender is the application's client, whose connections the adapter borrows.
 func TestLenderClosed(t *testing.T) {
 	refuse := func(context.Context, string, string) (net.Conn, error) { return nil, errors.New("no network") }
 	const addr = "127.0.0.1:1"

@@ -94,6 +94,8 @@ func TestDialPastASilentSentinelTriesTwice(t *testing.T) {
 	}
 }
 
+// The application replaces the client inside its wrapper. A background connection attempt makes an extra dial, to get
+// past an unresponsive Sentinel, only if the current client uses Sentinel. An empty wantDials means no dial.
 func TestWrapperDialsPastASentinelOnlyIfItFollowsOne(t *testing.T) {
 	for name, c := range map[string]struct{ firstAddr, currentAddr, wantDials string }{
 		"behind Sentinel":                 {userclient.FailoverAddr, userclient.FailoverAddr, "connects at 0s"},
@@ -151,7 +153,9 @@ func TestHedgeGivesUpOrKeepsItsDial(t *testing.T) {
 }
 
 // The handshake permitted by AllowRepeatedHandshake continues after its request times out. A lock that is about to
-// expire may depend on a new master at the same address, whose handshake is also slow.
+// expire may depend on a new master at the same address, whose handshake is also slow. Each request waits 1 s. The
+// outcomes are in dial order: dial 1 is cancelled when dial 2 connects, and dial 3 is cancelled immediately because
+// only one repetition was allowed.
 func TestOneRepeatedHandshakeOutlastsItsRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		frozen := scriptedDial{server: "a", takes: forever}

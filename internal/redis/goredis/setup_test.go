@@ -36,7 +36,10 @@ func TestRefusedSetupFailsEachCommand(t *testing.T) {
 	})
 }
 
-func TestOwnHooksSeeTheSetupOfAConnectionOnce(t *testing.T) {
+// Unlike the application's hooks, the adapter's internal hooks (ownHooks) see the HELLO that sets up a connection.
+// recordingHook logs a standalone command by name. For a pipeline, it logs the outcome of each command and then of the
+// whole pipeline.
+func TestInternalHooksSeeConnectionSetupOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		appClient := redis.NewClient(testnode.New(t, testnode.Piped()).Options())
 		client := newAdapter(t, appClient, time.Second).(*ownConnectionsClient)

@@ -27,6 +27,7 @@ func newClusterOfOneMaster(readSlots func() error) *redis.ClusterClient {
 	})
 }
 
+// Reading the hash slots takes 1 s, and AddrOf must not wait for it. The only master is at 127.0.0.1:1.
 func TestShardOfAKeyIsUnknownUntilTheClusterHasAnswered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster := newClusterOfOneMaster(func() error {
@@ -43,6 +44,8 @@ func TestShardOfAKeyIsUnknownUntilTheClusterHasAnswered(t *testing.T) {
 	})
 }
 
+// Load looks up the masters of several keys, because go-redis may reject a key whose master has failed. It gives up
+// after an error reply or if the cluster is unreachable. tries counts the reads of the hash slots.
 func TestLoadTriesFurtherKeysOnlyIfThatMayHelp(t *testing.T) {
 	for failure, wantMoreTries := range map[error]bool{
 		serverError("NOAUTH log in"):   false,

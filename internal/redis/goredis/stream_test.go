@@ -65,6 +65,8 @@ func TestFailureOfTheStreamEndsLaterPipelines(t *testing.T) {
 	}
 }
 
+// The read for GET a times out after exchangeTimeout. That must also end the blocked write of GET b, which has used
+// only half of its own timeout.
 func TestFailedReadEndsABlockedWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := newScriptedServer()
@@ -81,6 +83,7 @@ func TestFailedReadEndsABlockedWrite(t *testing.T) {
 	})
 }
 
+// GET b is never answered. Its exchangeTimeout must count from the reply to GET a.
 func TestWaitForEarlierPipelinesPostponesTheDeadline(t *testing.T) {
 	// Only go-redis can send an argument of type bool.
 	for name, key := range map[string]any{"stream": "b", "go-redis": true} {

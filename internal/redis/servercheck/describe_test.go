@@ -156,6 +156,8 @@ func TestWhichServersMayHoldGuardedLocks(t *testing.T) {
 	}
 }
 
+// The probe script reports that scripts cannot call INFO. The restart guard then needs a witness, which is a key whose
+// encoding reveals a restart.
 func TestINFOInScriptsIsProbedOnlyForAGuard(t *testing.T) {
 	t.Parallel()
 	server := masterWith(fakeServer{"commands with INFO": valueReply([]any{"INFO"})})
@@ -168,6 +170,8 @@ func TestINFOInScriptsIsProbedOnlyForAGuard(t *testing.T) {
 	}
 }
 
+// Each case overrides some replies of a healthy master. "commands with INFO" is the probe script, which returns the
+// commands that scripts cannot call.
 func TestDescribeForGuard(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -270,6 +274,8 @@ func TestClusterNodeTimeoutDistinguishesHiddenSettingFromTransientError(t *testi
 	}
 }
 
+// The failover lag is how long a master may grant locks that its replica never receives: min-replicas-max-lag plus a
+// margin of 2 s.
 func TestFailoverLagNeedsBothSettings(t *testing.T) {
 	t.Parallel()
 	const replicas, maxLag = "min-replicas-to-write", "min-replicas-max-lag"
@@ -311,6 +317,7 @@ func TestAClusterViewSkipsBrokenLinesButNeedsATime(t *testing.T) {
 	configError("not part of a Redis Cluster").assertMatches(t, "no cluster", err)
 }
 
+// The fake master reports master_replid:abc in INFO.
 func TestBestEffortSeesTheReplicationOfAServer(t *testing.T) {
 	t.Parallel()
 	d, err := DescribeForBestEffort(t.Context(), masterWith(nil), "")

@@ -2,6 +2,8 @@ package servercheck
 
 import "testing"
 
+// The restart guard needs the evicted_keys count from INFO. An allkeys policy can also evict the guard's own keys,
+// which is unsafe if scripts cannot call INFO (needsWitness).
 func TestEvictionsThatTheGuardCanHandle(t *testing.T) {
 	t.Parallel()
 	for _, server := range []struct {

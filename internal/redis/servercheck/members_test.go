@@ -214,7 +214,8 @@ func TestSecondOpinionsAreSpreadOverTheHealthyMasters(t *testing.T) {
 	require.Equal(t, "orders", fmt.Sprint(orders), "map[bcd:true cbd:true]")
 }
 
-// A leaked query would stay blocked, which makes synctest.Test panic.
+// A leaked query would stay blocked, which makes synctest.Test panic. Only member b answers, first with an empty reply
+// that fails the roll call, and then with a confirmation. Queries to the other members block until they are cancelled.
 func TestPendingMemberQueriesAreCancelled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		members := fakeMembers{"b:1": {}}

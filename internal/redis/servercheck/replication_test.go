@@ -2,6 +2,8 @@ package servercheck
 
 import "testing"
 
+// Replicas counts distinct addresses, without the backup. Followers counts those that are online and keep up: 10.0.0.1,
+// ::1, 10.0.0.6 and 10.0.0.8.
 func TestParseReplication(t *testing.T) {
 	const info = "# Replication\r\nrole:master\r\nconnected_slaves:9\r\n" +
 		"slave0:ip=10.0.0.1,port=6379,state=online,offset=7,lag=2\r\n" +

@@ -54,6 +54,8 @@ var fullRequests = []struct {
 	{protocol.FindTombstone{Key: "k", Value: "v"}, sentSettings{}},
 }
 
+// Each request must survive encoding and parsing. c.sends says whether its command also carries the layout (N, Groups
+// and Group) and the failover lag.
 func TestEveryFieldOfARequestReachesTheNode(t *testing.T) {
 	t.Parallel()
 	for _, c := range fullRequests {
@@ -183,6 +185,8 @@ func TestExtendManyParsesAsIndividualRenewals(t *testing.T) {
 	}
 }
 
+// AskVote builds a read-only script that reports whether a node would vote. The expected words are the key count, epoch
+// key, N, eviction state, namespace and an empty last argument. The witness guard detects restarts without INFO.
 func TestAskVoteUsesTheGuardOfTheClient(t *testing.T) {
 	t.Parallel()
 	for _, witness := range []bool{false, true} {

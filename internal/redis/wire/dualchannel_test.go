@@ -18,6 +18,9 @@ func (m *master) attachRDBChannel(address string) {
 	m.attach(address, time.Hour).extraInfoFields = ",type=rdb-channel"
 }
 
+// In Valkey's dual-channel replication, a replica that waits for a full sync has only an RDB channel. A new master
+// counts that channel as attached, but renews locks with it only for protocol.ReplicaLag, the time for which the old
+// master may still vote.
 func TestRDBChannelAllowsRenewalsOnlyDuringTheLag(t *testing.T) {
 	t.Parallel()
 	old := newVotingMaster(t, newScriptServer(t), unpatched, "a", "b")
@@ -41,8 +44,8 @@ func TestRDBChannelAllowsRenewalsOnlyDuringTheLag(t *testing.T) {
 	require.Equal(t, "two holders", successor.hasHadTwoHolders(), false)
 }
 
-// No script sees the channel before the partition, so its sync could be mistaken for a replica that has just
-// reconnected.
+// Valkey's RDB channel, which a replica opens for a full sync, shows no lag even during a partition. No script sees the
+// channel before the partition, so its sync could be mistaken for a replica that has just reconnected.
 func TestDeposedMasterWithStaleRDBChannelNeitherGrantsNorRenews(t *testing.T) {
 	t.Parallel()
 	old := newVotingMaster(t, newScriptServer(t), unpatched, "a", "b")
@@ -59,7 +62,8 @@ func TestDeposedMasterWithStaleRDBChannelNeitherGrantsNorRenews(t *testing.T) {
 	require.Equal(t, "two holders", old.hasHadTwoHolders(), false)
 }
 
-// The replica has returned to the old master, which votes until it becomes a replica itself.
+// The new master still lists the RDB channel that replica a opened for a full sync. The replica has returned to the old
+// master, which votes until it becomes a replica itself.
 func TestStaleRDBChannelDoesNotShortenTheQuarantine(t *testing.T) {
 	t.Parallel()
 	old := newVotingMaster(t, newScriptServer(t), unpatched, "a", "b")
@@ -74,6 +78,8 @@ func TestStaleRDBChannelDoesNotShortenTheQuarantine(t *testing.T) {
 	require.Equal(t, "two holders", successor.hasHadTwoHolders(), false)
 }
 
+// Both replicas are partitioned, but a's RDB channel (Valkey's connection for a full sync) shows no lag. Setting the
+// clock back makes b's last acknowledgement look recent. The master must still not grant locks.
 func TestStaleRDBChannelDoesNotLetAClockStepReviveAReplica(t *testing.T) {
 	t.Parallel()
 	m := newVotingMaster(t, newScriptServer(t), unpatched, "a", "b")

@@ -70,7 +70,8 @@ func TestFastPathsWithEvictions(t *testing.T) {
 	}
 }
 
-// If the fast path gives up after its eviction check, the general path must not pay for a second one.
+// If the fast path gives up after its eviction check, the general path must not pay for a second one. In the state
+// "counter ahead", the fast path gives up because the counter has already reached the proposed token.
 func TestAcquireCountsEvictionsOnce(t *testing.T) {
 	t.Parallel()
 	f := newScriptFixture(t)

@@ -232,7 +232,8 @@ func TestFastPathsOfQueues(t *testing.T) {
 		statesOfServer[state] = append(slices.Clone(usualQueue), setup)
 	}
 	usual := map[string][]string{"usual": usualQueue}
-	for _, req := range []*protocol.Request{&served[0], &served[3]} {
+	poll, handoff := &served[0], &served[3]
+	for _, req := range []*protocol.Request{poll, handoff} {
 		f.requireSameWithoutFastPath(req, usualRules, wire.NoEviction, statesOfServer)
 		f.requireSameWithoutFastPath(req, usualRules, wire.HasEvicted, usual)
 		f.requireSameWithoutFastPath(req, protocol.Rules{N: 1}, wire.NoEviction, usual)

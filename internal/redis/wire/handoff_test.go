@@ -30,7 +30,7 @@ func TestFastGuardKeepsTheQuarantineOfAMasterWhoseReplicasFollow(t *testing.T) {
 func TestAPermitIsHandedOverWithATokenAboveTheFloor(t *testing.T) {
 	t.Parallel()
 	f := newQueueFixture(t)
-	req := f.permitHandoff(lastPermit, 10, holderValue, permitWaiter)
+	req := f.permitHandoff(lastPermit, permitCount, holderValue, permitWaiter)
 	setup := append(slices.Clone(usualPermitQueue), serverStates["floor at proposal"])
 	f.runAndDescribe(setup, req, f.encodeWithScript(req, usualRules, wire.NoEviction, withoutFastPath))
 	counter := f.client.ZScore(t.Context(), keyspace.Counters, keyspace.CounterMember(lastPermit)).Val()

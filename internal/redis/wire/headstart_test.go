@@ -145,6 +145,8 @@ func TestWatchRecordDoesNotOutliveAnEpoch(t *testing.T) {
 	}
 }
 
+// The time for which a client has watched a new server counts towards its quarantine, as a head start. The head start
+// is lost after more than 3 s without a check.
 func TestWatchRecordExpiresWithoutChecks(t *testing.T) {
 	t.Parallel()
 	for pause, headStart := range map[time.Duration]time.Duration{3 * time.Second: 3 * time.Second, 3001 * time.Millisecond: 0} {

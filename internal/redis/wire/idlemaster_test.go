@@ -53,7 +53,8 @@ func TestReplicaRestartsBetweenShortLivedClientsStartNoQuarantine(t *testing.T) 
 	}
 }
 
-// Every write is replicated, so a master must not write the follow record for each request.
+// Every write is replicated, so a master must not write the follow record for each request. That record tracks when the
+// replicas were last checked.
 func TestFollowRecordIsNotWrittenForEachRequest(t *testing.T) {
 	t.Parallel()
 	m := newVotingMaster(t, newScriptServer(t), unpatched, "a", "b")
@@ -72,6 +73,8 @@ func TestFollowRecordIsNotWrittenForEachRequest(t *testing.T) {
 	require.Equal(t, "the next lock writes", nextRequestChangesRecord(), false)
 }
 
+// The lock attempt starts the new master's quarantine. It lasts for the MaxTTL (lockTTL here) plus the time for which
+// the old master may still vote.
 func TestAskVoteReportsANewQuarantineWhileTheReplicaSyncs(t *testing.T) {
 	t.Parallel()
 	successor := newVotingMaster(t, newScriptServer(t), unpatched, "a", "b").promoteReplica()
@@ -83,6 +86,7 @@ func TestAskVoteReportsANewQuarantineWhileTheReplicaSyncs(t *testing.T) {
 }
 
 // A replica that is still syncing may be partitioned, so the outcome depends on whether the other has stayed connected.
+// Replica b syncs for an hour. ErrNoValidEpoch means that the master needs a new quarantine.
 func TestAskVotePredictsTheNextLockOnAnIdleMaster(t *testing.T) {
 	t.Parallel()
 	server := newScriptServer(t)

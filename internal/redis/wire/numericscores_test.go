@@ -27,5 +27,5 @@ func TestNumericScoresHaveTheSameEffects(t *testing.T) {
 	for _, req := range served {
 		requireSameEffects(&req, usualQueue)
 	}
-	requireSameEffects(f.permitHandoff(lastPermit, 10, holderValue, permitWaiter), permitQueueStates()["four unconfirmed"])
+	requireSameEffects(f.permitHandoff(lastPermit, permitCount, holderValue, permitWaiter), permitQueueStates()["four unconfirmed"])
 }

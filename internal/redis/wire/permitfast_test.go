@@ -15,6 +15,9 @@ import (
 // The semaphore has ten permits. Locker A holds the last, and hands it over to Locker B.
 const lastPermit = "{s}:permit:9"
 
+// permitCount is the size of the semaphore that lastPermit belongs to.
+const permitCount = 10
+
 var (
 	permitWaiter = entryOf("B", "w") + "#10:text*2#0"
 	permitRival  = entryOf("C", "w") + "#10"
@@ -92,10 +95,10 @@ func TestFastPathOfPermits(t *testing.T) {
 	t.Parallel()
 	f := newQueueFixture(t)
 	for _, successor := range []string{permitWaiter, "", entryOf("B", "x") + "#010", entryOf("D", "w") + "#10"} {
-		f.requireSameWithoutFastPath(f.permitHandoff(lastPermit, 10, holderValue, successor), usualRules, wire.NoEviction, permitQueueStates())
+		f.requireSameWithoutFastPath(f.permitHandoff(lastPermit, permitCount, holderValue, successor), usualRules, wire.NoEviction, permitQueueStates())
 	}
 
-	req := f.permitHandoff(lastPermit, 10, holderValue, permitWaiter)
+	req := f.permitHandoff(lastPermit, permitCount, holderValue, permitWaiter)
 	statesOfServer := make(map[string][]string)
 	for state, setup := range serverStates {
 		statesOfServer[state] = append(slices.Clone(usualPermitQueue), setup)
@@ -104,7 +107,7 @@ func TestFastPathOfPermits(t *testing.T) {
 	usual := map[string][]string{"usual": usualPermitQueue}
 	f.requireSameWithoutFastPath(req, usualRules, wire.HasEvicted, usual)
 	f.requireSameWithoutFastPath(req, protocol.Rules{N: 1}, wire.NoEviction, usual)
-	f.requireSameWithoutFastPath(f.permitHandoff("{s}:permit:10", 10, holderValue, permitWaiter), usualRules, wire.NoEviction, usual)
+	f.requireSameWithoutFastPath(f.permitHandoff("{s}:permit:10", permitCount, holderValue, permitWaiter), usualRules, wire.NoEviction, usual)
 	withoutSuffix := protocol.Pass{Key: lastPermit, Value: holderValue, Successor: permitWaiter, ProposedToken: f.proposedToken(), SlotCount: 10}
 	f.requireSameWithoutFastPath(new(withoutSuffix.Request()), usualRules, wire.NoEviction, usual)
 
@@ -115,7 +118,7 @@ func TestFastPathOfPermits(t *testing.T) {
 	for _, state := range []string{"usual", "eight unconfirmed"} {
 		toItself[state] = append(permitQueueStates()[state], "SET $key "+ownValue)
 	}
-	f.requireSameWithoutFastPath(f.permitHandoff(lastPermit, 10, ownValue, permitWaiter), usualRules, wire.NoEviction, toItself)
+	f.requireSameWithoutFastPath(f.permitHandoff(lastPermit, permitCount, ownValue, permitWaiter), usualRules, wire.NoEviction, toItself)
 	onlyPermit := map[string][]string{"usual": enqueueInOrder(entryOf("B", "w") + "#1")}
 	f.requireSameWithoutFastPath(f.permitHandoff(firstPermit, 1, holderValue, ""), usualRules, wire.NoEviction, onlyPermit)
 }
@@ -125,7 +128,7 @@ func TestFastPathOfPermitsServesTheUsualCase(t *testing.T) {
 	t.Parallel()
 	f := newQueueFixture(t)
 	for _, successor := range []string{permitWaiter, ""} {
-		req := f.permitHandoff(lastPermit, 10, holderValue, successor)
+		req := f.permitHandoff(lastPermit, permitCount, holderValue, successor)
 		fast := f.encodeWithScript(req, usualRules, wire.NoEviction, onlyFastPath)
 		general := f.encodeWithScript(req, usualRules, wire.NoEviction, withoutFastPath)
 		for _, state := range []string{"usual", "many of its own", "too far back", "four unconfirmed"} {
@@ -135,7 +138,9 @@ func TestFastPathOfPermitsServesTheUsualCase(t *testing.T) {
 	}
 }
 
-// The cap depends on the time, so TestFastPathOfPermits cannot compare it.
+// A proposed token far ahead of the server's clock must be capped. "at the cap" means between a minute and an hour
+// above the fixture's normal token, which is a time in µs. The cap depends on the time, so TestFastPathOfPermits cannot
+// compare it.
 func TestFastPathOfPermitsCapsTheToken(t *testing.T) {
 	t.Parallel()
 	f := newQueueFixture(t)
@@ -151,7 +156,7 @@ func TestFastPathOfPermitsCapsTheToken(t *testing.T) {
 func TestPermitWithANameOfManyDigits(t *testing.T) {
 	t.Parallel()
 	f := newQueueFixture(t)
-	req := f.permitHandoff(strings.Repeat("1", 128<<10)+lastPermit, 10, holderValue, permitWaiter)
+	req := f.permitHandoff(strings.Repeat("1", 128<<10)+lastPermit, permitCount, holderValue, permitWaiter)
 	command := f.encodeWithScript(req, usualRules, wire.NoEviction, unchanged)
 	require.NoError(t, f.client.Do(t.Context(), command...).Err())
 }

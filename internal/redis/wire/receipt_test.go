@@ -62,6 +62,8 @@ func voteOrStray(reply *protocol.Reply) string {
 	return reply.Vote.String()
 }
 
+// A receipt is a random number that a script echoes, to prove which command a result belongs to. A result without the
+// right receipt is rejected, except for INFO, which is not a script.
 func TestEveryScriptNeedsItsReceipt(t *testing.T) {
 	t.Parallel()
 	for op := range protocol.Op(protocol.OpCount) {
@@ -74,6 +76,7 @@ func TestEveryScriptNeedsItsReceipt(t *testing.T) {
 	}
 }
 
+// usualGrant stands for a script's short reply that all locks in a batch were granted as requested.
 func TestUsualGrantHasTheProposedTokenOnlyWithFencing(t *testing.T) {
 	t.Parallel()
 	req := &protocol.Request{Op: protocol.OpAcquire, Token: 7}
@@ -82,7 +85,8 @@ func TestUsualGrantHasTheProposedTokenOnlyWithFencing(t *testing.T) {
 	require.Equal(t, "without", ParseReply(req, grant, &protocol.Rules{}).Token, 0)
 }
 
-// A repair that is sent again may find the value that its first copy has set (R12).
+// usualGrant stands for a script's short reply that a whole batch succeeded. A repair is a renewal that restores a
+// missing key. A repair that is sent again may find the value that its first copy has set (R12).
 func TestUsualGrantMayResultFromARepeatedRepair(t *testing.T) {
 	t.Parallel()
 	grant := Result{Value: usualGrant{}}

@@ -143,6 +143,8 @@ func TestIdleMasterVotesAfterOneAcknowledgement(t *testing.T) {
 	require.Equal(t, "error a second later", m.lastLockErr, nil)
 }
 
+// The lag is the time for which the old master may still vote. For that long after a replica attaches, the new master
+// renews only keys that outlive the lag. It then renews nothing until the replica has finished its 6 s sync.
 func TestRenewalsOnANewMasterWhileItsReplicaSyncs(t *testing.T) {
 	t.Parallel()
 	old := newVotingMaster(t, newScriptServer(t), unpatched, "a", "b")
@@ -163,6 +165,8 @@ func TestRenewalsOnANewMasterWhileItsReplicaSyncs(t *testing.T) {
 	require.Equal(t, "once the replica follows", successor.renewKeyExpiringIn(time.Second), nil)
 }
 
+// Two replicas finish syncs of 5 s and 6 s during the new master's quarantine of lockTTL plus ReplicaLag. A simulated
+// client keeps trying to acquire locks, and must succeed once that time has passed.
 func TestCompletedSyncsDoNotRestartTheQuarantine(t *testing.T) {
 	t.Parallel()
 	old := newVotingMaster(t, newScriptServer(t), unpatched, "a", "b")
@@ -175,6 +179,8 @@ func TestCompletedSyncsDoNotRestartTheQuarantine(t *testing.T) {
 	require.NoError(t, successor.lastLockErr)
 }
 
+// A master stops voting when two of its three replicas are missing, and an hour without clients does not change that. A
+// recount makes it expect only the remaining replica.
 func TestRecountAfterReplicasAreRemovedPermanently(t *testing.T) {
 	t.Parallel()
 	m := newVotingMaster(t, newScriptServer(t), unpatched, "a", "b", "c")
@@ -207,6 +213,8 @@ func TestAskVoteChangesNothing(t *testing.T) {
 	require.Equal(t, "the follow record", readRecord(), record)
 }
 
+// Setting the clock back to the start of a partition makes the replicas' last acknowledgements look recent. The master
+// must not grant locks again. As a control, it does so when the rule is removed from the script.
 func TestClockThatIsSetBackRevivesNoReplica(t *testing.T) {
 	t.Parallel()
 	server := newScriptServer(t)

@@ -72,6 +72,8 @@ var resultsInFull = []struct {
 	}.Reply()},
 }
 
+// resultsInFull pairs the longest form of each script's result with the expected reply. A tombstone records that a lock
+// with a TTL above the MaxTTL was released or force-unlocked.
 func TestEveryPartOfAResultReachesTheReply(t *testing.T) {
 	t.Parallel()
 	for _, c := range resultsInFull {
@@ -107,6 +109,7 @@ func corruptions(result any) []any {
 	return corrupted
 }
 
+// Besides the listed results, the test corrupts valid ones by replacing one element at a time with a float.
 func TestMalformedResultIsNotAVote(t *testing.T) {
 	t.Parallel()
 	wrongResults := map[protocol.Op][]any{
@@ -133,6 +136,8 @@ func TestMalformedResultIsNotAVote(t *testing.T) {
 	}
 }
 
+// An abstention is a script's reason for not voting. It can stand alone, follow a status (MaxTTL, whether the node
+// votes, longest TTL, long-lock TTL), or follow a vote report (expected, attached and online replicas, lag in ms).
 func TestAnAbstentionSaysWhyAndWhetherWaitingHelps(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
