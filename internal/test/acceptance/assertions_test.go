@@ -90,9 +90,9 @@ func (t *fixture) requireWaiterGetsReleasedPermit(locker *redlock.Locker) {
 // errOf discards the first result of a call.
 func errOf[T any](_ T, err error) error { return err }
 
-// requireErrorMatches checks a non-nil error against wants, which holds sentinel errors and substrings. Of the
-// sentinels listed below, err must match exactly those in wants. Other errors in wants are ignored. A missing substring
-// fails the test without stopping it.
+// requireErrorMatches checks a non-nil error against wants, which holds sentinel errors and substrings. err must
+// match every error in wants, and no other sentinel from the list below. A missing substring fails the test without
+// stopping it.
 func (t *fixture) requireErrorMatches(err error, wants ...any) {
 	t.Helper()
 	if err == nil {
@@ -107,6 +107,9 @@ func (t *fixture) requireErrorMatches(err error, wants ...any) {
 		}
 	}
 	for _, want := range wants {
+		if target, isError := want.(error); isError {
+			require.ErrorIs(t, err, target)
+		}
 		text, isText := want.(string)
 		t.assertTrue(!isText || strings.Contains(err.Error(), text), "%q does not contain %q", err, text)
 	}
