@@ -84,6 +84,8 @@ func TestAttackGivesNewUserNodesTheApplicationsMaxTTL(t *testing.T) {
 	}
 }
 
+// Attack treats the proxied node as a user's existing master. The node's stored MaxTTL of one hour must survive a run
+// that restarts it, whichever TTL options Attack is given.
 func TestAttackKeepsTheMaxTTLOfUserNodes(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	t.Parallel()
@@ -130,6 +132,8 @@ func TestLockerCanBeBootstrappedAfterAttack(t *testing.T) {
 	}
 }
 
+// New nodes are normally quarantined for 10 s. On a redlocktest fleet, Attack must spend at most 5 s outside the run
+// itself, whose length is found.Took.
 func TestAttackShortensTheQuarantineOfNewTestNodes(t *testing.T) {
 	inSimulatedTime(t, func(t *testing.T) {
 		began := time.Now()

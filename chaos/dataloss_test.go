@@ -105,6 +105,8 @@ func TestJudgeReportsThatTheFlushMissedTheLock(t *testing.T) {
 	})
 }
 
+// newFound returns a result without any acquisitions, which misses the coverage minimums. The extra plan that flushes
+// the nodes must then not run.
 func TestDataLossPlanIsSkippedIfCoverageIsInsufficient(t *testing.T) {
 	cfg := Config{Tier: Nodes, TTL: time.Second}
 	player := Player{Play: func(context.Context, *testing.T, fault.Plan) Outcome {

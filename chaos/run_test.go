@@ -225,7 +225,8 @@ func TestRunGivesUpIfPlansCannotStart(t *testing.T) {
 	}
 }
 
-// A long run in which every plan fails saves only a limited number of plans, so that it cannot fill the disk.
+// A long run in which every plan fails saves only a limited number of plans, so that it cannot fill the disk. Here four
+// plans fail, because an empty outcome does not pass the checks. Three are saved, with two files each.
 func TestKeepLimitsSavedPlans(t *testing.T) {
 	cfg := Config{Dir: t.TempDir(), Runs: 2, Keep: 3}
 	p := fakePlayer(func(fault.Plan) Outcome { return emptyOutcome })

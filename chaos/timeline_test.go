@@ -11,6 +11,8 @@ import (
 	"github.com/quorumlock/redlock/chaos/report"
 )
 
+// A result keeps a limited number of findings and exhibits (plans shown as timelines). A lost lock must rank first even
+// if long pauses have reached both limits, but many lost locks must still leave room for one long pause.
 func TestMildFindingsDoNotDisplaceASevereOne(t *testing.T) {
 	found := newFound(Config{}, Player{})
 	addPlan := func(kind check.Kind, count int) {

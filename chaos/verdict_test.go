@@ -116,6 +116,8 @@ func TestOnlyIsolatedMinorFindingsAreWarnings(t *testing.T) {
 	}
 }
 
+// Seed 0 has a 100 ms handoff, which is a warning, and seed 1 a 2 s handoff, which is a failure. Both plans must be
+// saved although Keep is 1.
 func TestWarningIsSavedWithoutDisplacingAFailure(t *testing.T) {
 	cfg := Config{Runs: 3, TimingWarnings: true, Dir: t.TempDir(), Keep: 1}
 	found := runPlans(t.Context(), nil, cfg, playerStartingWith(minorDelay, longDelay))
@@ -193,6 +195,8 @@ type failingTarget struct{ nemesis.Target }
 
 func (failingTarget) Begin(context.Context, fault.Fault, int) error { return errInjection }
 
+// The first of four plans runs on a target that fails every injection. The run passes on the other three, and reports
+// one invalid plan with its error.
 func TestFailedInjectionIsCounted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		plan, err := fault.ParsePlan("tier nodes\nnodes 1\nclients 1\nnames 1\nttl 1s\nduration 100ms\nfault 50ms node 1 flush")

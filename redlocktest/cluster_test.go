@@ -112,6 +112,8 @@ func TestClusterReplacesAMasterThatIsKilledOrPaused(t *testing.T) {
 	}
 }
 
+// CutBus partitions a master from its cluster, but not from clients. The master keeps accepting writes, which must not
+// reach the promoted replica.
 func TestClusterPartitionedMasterLosesItsWrites(t *testing.T) {
 	t.Parallel()
 	// The long node timeout prevents automatic failovers.

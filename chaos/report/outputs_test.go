@@ -125,6 +125,8 @@ func TestEveryOutputExplainsTheResult(t *testing.T) {
 	}
 }
 
+// A replay misses its coverage minimums. The advice mentions an overloaded machine only on a real-time tier, and never
+// suggests --duration.
 func TestReplayBlamesTheMachineOnlyInRealTime(t *testing.T) {
 	for tier, want := range map[string]bool{"sim": false, "stack": false, "processes": true} {
 		r := &Report{Command: "redlock chaos replay a.plan", Tiers: []Tier{uncoveredTier(tier)}}

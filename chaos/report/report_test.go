@@ -219,6 +219,7 @@ func TestTokenLabels(t *testing.T) {
 	}
 }
 
+// The expected value lists the tick labels of the timeline's time axis for each window.
 func TestRuler(t *testing.T) {
 	for w, want := range map[Window]string{
 		{0, 1000 * ms}:           "0 s 0.1 s 0.2 s 0.3 s 0.4 s 0.5 s 0.6 s 0.7 s 0.8 s 0.9 s 1 s",

@@ -11,6 +11,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/history"
 )
 
+// A swarm plan uses a random subset of the features and faults. It must survive a round trip through its text format.
 func TestSwarmPlansCanBeSavedAndRead(t *testing.T) {
 	for _, tier := range []string{"sim", "stack"} {
 		for seed := range uint64(3000) {

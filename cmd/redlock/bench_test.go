@@ -57,6 +57,8 @@ func TestConcurrentBenchRunsLeaveTheFleetUnchanged(t *testing.T) {
 	}
 }
 
+// With the ACL rules from the docs, bench succeeds, is denied no key or channel, and leaves no keys behind. The strings
+// "nodes 3 processes new" and "cluster 3" are script commands that start three real servers.
 func TestBenchWithDocumentedACL(t *testing.T) {
 	t.Parallel()
 	rules := regexp.MustCompile(`(?m)^ACL SETUSER locks .*\S`).FindAllString(clitest.ReadFile("../../docs/servers.md"), -1)

@@ -30,6 +30,8 @@ func TestChaosReportSaysWhyNothingRan(t *testing.T) {
 	}
 }
 
+// A directory named report.html makes writing the report fail. The junit.xml of an earlier run must be removed, or CI
+// would show a stale result.
 func TestChaosReportFailureLeavesNoJUnitFile(t *testing.T) {
 	dir := t.TempDir()
 	junit := filepath.Join(dir, "junit.xml")

@@ -96,8 +96,8 @@ func TestDoctorAcceptsMiniredis(t *testing.T) {
 		"verdict: *ok, with warnings*\n*warning*is miniredis*")
 }
 
-// Doctor writes nothing, not even on a node where a lock would begin a quarantine. It also does not
-// mistake a backup for a restart.
+// Doctor writes nothing, not even on a node where a lock would begin a quarantine. It also does not mistake a backup
+// for a restart. The script command "node 12 restarted" restarts the first and second nodes.
 func TestDoctorIsReadOnly(t *testing.T) {
 	t.Parallel()
 	s := newScript(t, nil)

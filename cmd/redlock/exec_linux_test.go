@@ -19,6 +19,7 @@ import (
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 )
 
+// TestLinux runs the command-line sessions that need Linux, and compares their output.
 func TestLinux(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	runScripts(t, "testdata/linux", (*script).executeLinuxCommand)

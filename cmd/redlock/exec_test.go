@@ -19,6 +19,7 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
+// TestJobs runs the command-line sessions that need Unix processes and signals, and compares their output.
 func TestJobs(t *testing.T) { runScripts(t, "testdata/unix", (*script).executeUnixCommand) }
 
 var signalNames = map[string]syscall.Signal{"TERM": syscall.SIGTERM, "INT": syscall.SIGINT, "HUP": syscall.SIGHUP,

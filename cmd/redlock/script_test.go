@@ -21,6 +21,7 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
+// TestScripts runs the command-line sessions in testdata and compares their output. The README there has the format.
 func TestScripts(t *testing.T) { runScripts(t, "testdata", nil) }
 
 // quickSlots and slowSlots are semaphores that each admit -parallel sessions. Slow sessions have a separate limit,

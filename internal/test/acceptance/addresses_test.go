@@ -77,6 +77,8 @@ func tlsArgs(port string, c certificate) []string {
 	return []string{"--tls-port", port, "--tls-auth-clients", "no", "--tls-cert-file", c.cert, "--tls-key-file", c.key}
 }
 
+// Addresses may use the TLS options of other Redis clients. The last argument of requireLocksInDB is the database in
+// which the lock's key must appear.
 func TestTLSOptionsOfOtherLibraries(tt *testing.T) {
 	tt.Parallel()
 	t := &fixture{T: tt}

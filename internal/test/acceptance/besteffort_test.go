@@ -216,7 +216,7 @@ func TestBestEffortWaiterWithoutChannelsRetriesImmediately(t *testing.T) {
 
 func TestAnIdleBestEffortLockerSendsNothing(t *testing.T) {
 	t.Parallel()
-	runInBubble(t, func(t *fixture) {
+	runOnFiveSimulatedNodes(t, func(t *fixture) {
 		locker := t.lockerFromClients(t.Clients(), minuteTTL, redlock.WithBestEffort())
 		t.mustUnlock(t.mustTryAcquire(locker, "lock:a"))
 		time.Sleep(time.Second)

@@ -43,7 +43,7 @@ func countValues(n *server, wanted node.Op) *atomic.Int64 {
 // Locks that are renewed in one request (a bundle) are still confirmed, repaired and lost individually.
 func TestBundledRenewalsAreSeparateRounds(t *testing.T) {
 	t.Parallel()
-	runInBubble(t, func(t *fixture) {
+	runOnFiveSimulatedNodes(t, func(t *fixture) {
 		const ttl = 9 * time.Second
 		locker := t.newLocker(ttl)
 		reader, err := locker.TryRLock(t.ctx(), "shared")
@@ -78,7 +78,7 @@ func TestBundledRenewalsAreSeparateRounds(t *testing.T) {
 // Locks that are due together share one request although their TTLs differ, and each key gets its own TTL.
 func TestRenewalsWithDifferentTTLsShareARequest(t *testing.T) {
 	t.Parallel()
-	runInBubble(t, func(t *fixture) {
+	runOnFiveSimulatedNodes(t, func(t *fixture) {
 		locker := t.newLocker(30 * time.Second)
 		// The renewals are rounded down to steps of 100 ms, so these are due at two times at most.
 		ttls := make([]time.Duration, 20)
@@ -160,7 +160,7 @@ func TestBundledReaderOnAFullNode(t *testing.T) {
 // A slow node's grant arrives after Unlock. The release was sent after the acquire, so one release is enough.
 func TestGrantAfterUnlockNeedsNoSecondRelease(t *testing.T) {
 	t.Parallel()
-	runInBubble(t, func(t *fixture) {
+	runOnFiveSimulatedNodes(t, func(t *fixture) {
 		locker := t.newLocker(minuteTTL)
 		slow := t.Node(4)
 		slow.Delay(20 * time.Millisecond)

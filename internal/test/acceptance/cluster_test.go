@@ -129,6 +129,7 @@ func (t *clusterFixture) executedCommands(commands ...string) []string {
 	return slices.DeleteFunc(commands, func(name string) bool { return !strings.Contains(stats, "cmdstat_"+name+":") })
 }
 
+// On a Redis Cluster, each node of the quorum is a hash slot, called a voter. This cluster has three masters.
 func TestClusterServesEveryKindOfLock(tt *testing.T) {
 	t := newClusterFixture(tt, 3)
 	require.NoError(t, t.cluster.Client().Set(t.ctx(), "data of the program", 1, 0).Err())
@@ -233,6 +234,8 @@ func TestClusterConfigurationErrors(tt *testing.T) {
 	t.requireErrorMatches(t.openError("&voters=5"), redlock.ErrConfig, "list 3 nodes, but this client lists 5", "?voters=")
 }
 
+// The default of three voters (hash slots that act as nodes) is rejected on a cluster with one master. The ?voters=1
+// that the error suggests must work.
 func TestClusterOfOneShard(tt *testing.T) {
 	t := newClusterFixture(tt, 1)
 	t.requireErrorMatches(t.openError(""), redlock.ErrConfig, "the cluster has 1", "?voters=1")
@@ -341,7 +344,8 @@ func TestClusterWithGroups(tt *testing.T) {
 	require.Eventually(t, clusterTimeout, "all groups vote", func() bool { return three.Ready(t.ctx()) == nil })
 }
 
-// The witness guard works for a hash slot behind the proxy of a managed service that forbids INFO in scripts.
+// The witness guard works for a hash slot behind the proxy of a managed service that forbids INFO in scripts. The
+// witness guard detects a restart or failover from the encoding of a key, instead of from INFO.
 func TestClusterSlotWithTheWitnessGuard(tt *testing.T) {
 	tt.Parallel()
 	t := &clusterFixture{fixture: startServers(tt, 1, redlocktest.Args(serviceproxy.ServerArgs()...),

@@ -27,6 +27,7 @@ import (
 )
 
 // Voter 0 moves to another server and votes there, and a held lock survives. The Locker's only seed is the old master.
+// A voter is a hash slot that acts as a node. Servers 0 to 2 are masters, and 3 to 5 their replicas.
 func TestClusterVoterFollowsItsHashSlot(tt *testing.T) {
 	tt.Parallel()
 	const ttl = 4 * time.Second
@@ -74,6 +75,10 @@ func TestClusterVoterFollowsItsHashSlot(tt *testing.T) {
 // the second voter. Another reaches its successor and the third voter. Only the lag in the successor's quarantine
 // prevents two holders, so no roll call may end it. The cases with twoHolders are negative controls that disable one
 // safeguard.
+//
+// The lag is extra quarantine time during which a replaced master may still grant locks. A roll call removes the lag
+// once all other cluster members confirm that they do not own the hash slot. Servers 0 to 2 are masters, and 3 to 5
+// their replicas.
 func TestClusterLagOutlastsADeposedMaster(tt *testing.T) {
 	slowtest.SkipUnlessEnabled(tt)
 	tt.Parallel()
@@ -166,6 +171,9 @@ func (t *clusterFixture) keepLeasing(locker *redlock.Locker, ttl time.Duration) 
 // healthy. A default client rejects it. A client with a very long cluster-node-timeout needs a second opinion, which is
 // another master's confirmation of the slot's owner. The last client is a negative control: it cannot ask, so it
 // accepts the stale master and becomes a second holder.
+//
+// Servers 0 to 2 are masters, and 3 to 5 their replicas. lockerWithMasters fixes the master of each of the three voting
+// hash slots, where nil means unreachable.
 func TestClusterConnectionRejectsAResumedStaleMaster(tt *testing.T) {
 	slowtest.SkipUnlessEnabled(tt)
 	const ttl = 3 * time.Second
@@ -220,6 +228,9 @@ func (t *clusterFixture) hasFreshPongsFromMasters(server *redlocktest.ClusterSer
 
 // A slot migration moves the key of a lock but not the epoch, and is then aborted. An idle client notices the migration
 // and invalidates the epoch, so the lock is not granted again until it has expired.
+//
+// The epoch is the record that lets a node vote, and begins with "identity|MaxTTL in ms|node count|". lockerWithMasters
+// fixes the master of each of the three voting hash slots, where nil means unreachable.
 func TestClusterAbortedSlotMigration(tt *testing.T) {
 	const ttl = 4 * time.Second
 	t := newClusterFixture(tt, 3)

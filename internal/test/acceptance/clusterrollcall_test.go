@@ -37,6 +37,11 @@ const (
 // endlessLagOptions is endlessLag for NewCluster.
 var endlessLagOptions = redlock.ClusterOptions{ClusterNodeTimeout: time.Hour}
 
+// All three masters fail over, and a held lock survives. The lag is over an hour, so the new masters vote only after a
+// roll call.
+//
+// The lag is extra quarantine time during which a replaced master may still grant locks. A roll call removes the lag
+// once all other cluster members confirm that they do not own the hash slot.
 func TestClusterRollCallKeepsLocksThroughFailovers(tt *testing.T) {
 	slowtest.SkipUnlessEnabled(tt)
 	const ttl = 6 * time.Second
@@ -55,6 +60,10 @@ func TestClusterRollCallKeepsLocksThroughFailovers(tt *testing.T) {
 }
 
 // Each kind of Locker completes a roll call on its own new fleet. TestClusterWithTLS adds TLS and host names.
+//
+// The lag is extra quarantine time during which a replaced master may still grant locks. A roll call removes the lag
+// once all other cluster members confirm that they do not own the hash slot. Here the lag is over an hour, so Ready
+// succeeds only after a roll call.
 func TestClusterRollCallOfEveryLocker(tt *testing.T) {
 	t := newClusterFixture(tt, 3, redlocktest.ClusterReplicas(1))
 	g, err := groups.Open([]string{t.cluster.URL() + endlessLag + "&groups=2&namespace=groups:"}, testOptions(briefTTL)...)
@@ -70,6 +79,9 @@ func TestClusterRollCallOfEveryLocker(tt *testing.T) {
 	t.assertNoACLDenials()
 }
 
+// The proxy forbids INFO in scripts. The witness guard detects a restart or failover from the encoding of a key,
+// instead of from INFO. The new node's quarantine would last over an hour, so Lock succeeds only if a roll call (a
+// check that no other server claims the hash slot) shortens it.
 func TestClusterRollCallWithTheWitnessGuard(tt *testing.T) {
 	tt.Parallel()
 	t := &clusterFixture{fixture: startServers(tt, 1, redlocktest.Args(serviceproxy.ServerArgs()...),
@@ -84,6 +96,9 @@ func TestClusterRollCallWithTheWitnessGuard(tt *testing.T) {
 
 // The docs give an ACL pattern that disables roll calls by excluding the owner record. With it, the full lag applies,
 // and locks work without ACL denials.
+//
+// The lag is extra quarantine time during which a replaced master may still grant locks. A roll call removes the lag
+// once all other cluster members confirm that they do not own the hash slot. Here the lag is about 1h30m.
 func TestClusterKeepsTheLagWithoutTheOwnerRecord(tt *testing.T) {
 	t := newClusterFixture(tt, 3)
 	docs, err := os.ReadFile("../../../docs/internals/servers.md")
@@ -103,7 +118,8 @@ func TestClusterKeepsTheLagWithoutTheOwnerRecord(tt *testing.T) {
 	t.assertNoACLDenials()
 }
 
-// If a master has restarted elsewhere, its recorded address may now belong to an unrelated server.
+// If a master has restarted elsewhere, its recorded address may now belong to an unrelated server. A roll call, which
+// checks that no other server claims a hash slot, contacts that address but must not send the password "secret".
 func TestClusterRollCallSendsNoPasswordToAnOldAddress(tt *testing.T) {
 	t := newClusterFixture(tt, 3)
 	stranger, err := net.Listen("tcp", "127.0.0.1:0")
@@ -129,6 +145,9 @@ func TestClusterRollCallSendsNoPasswordToAnOldAddress(tt *testing.T) {
 }
 
 // This test sends the steps of a roll call directly, to a voter whose Locker performs no roll calls.
+//
+// The lag is extra quarantine time during which a replaced master may still grant locks. A roll call removes the lag
+// once all other cluster members confirm that they do not own the hash slot.
 func TestClusterRollCallScript(tt *testing.T) {
 	t := newClusterFixture(tt, 3)
 	master := t.servers[0]

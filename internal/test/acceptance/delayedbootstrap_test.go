@@ -29,7 +29,7 @@ func TestLateVouchDoesNotLetAFlushedNodeVote(t *testing.T) {
 	for name, bootstrap := range bootstrapsByName {
 		for _, surveyDelay := range []time.Duration{0, 2200 * time.Millisecond} {
 			t.Run(fmt.Sprint(name, ", survey delayed by ", surveyDelay), func(t *testing.T) {
-				runInBubble(t, func(t *fixture) {
+				runOnFiveSimulatedNodes(t, func(t *fixture) {
 					for _, n := range t.Nodes() {
 						delayFirstRequests(n, redlocktest.BeforeSend,
 							map[node.Op]time.Duration{protocol.OpSurvey: surveyDelay, protocol.OpVouch: vouchDelay})
@@ -55,7 +55,7 @@ func TestBootstrapOutlastsASlowReplyToItsSurvey(t *testing.T) {
 	for name, bootstrap := range bootstrapsByName {
 		for _, delay := range []time.Duration{700 * time.Millisecond, 1400 * time.Millisecond, 2200 * time.Millisecond} {
 			t.Run(fmt.Sprint(name, ", ", delay), func(t *testing.T) {
-				runInBubble(t, func(t *fixture) {
+				runOnFiveSimulatedNodes(t, func(t *fixture) {
 					for _, n := range t.Nodes() {
 						delayFirstRequests(n, redlocktest.BeforeReply, map[node.Op]time.Duration{protocol.OpSurvey: delay})
 					}
@@ -71,7 +71,7 @@ func TestFleetLockerOutlastsALateVouch(t *testing.T) {
 	t.Parallel()
 	for _, lateNodes := range []int{1, 5} {
 		t.Run(fmt.Sprint(lateNodes, " late"), func(t *testing.T) {
-			runInBubble(t, func(t *fixture) {
+			runOnFiveSimulatedNodes(t, func(t *fixture) {
 				for _, n := range t.Nodes()[:lateNodes] {
 					delayFirstRequests(n, redlocktest.BeforeSend,
 						map[node.Op]time.Duration{protocol.OpVouch: 600 * time.Millisecond})

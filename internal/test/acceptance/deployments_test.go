@@ -35,6 +35,7 @@ func (t *fixture) requireAddressesWork(scheme string, nodes []*server, addrs []s
 		redlock.ErrDuplicateNode)
 }
 
+// Locks work through these addresses, errors name them, and a server also listed under its IPv4 address is rejected.
 func TestIPv6(t *testing.T) {
 	if listener, err := net.Listen("tcp", "[::1]:0"); err == nil {
 		_ = listener.Close()
@@ -51,6 +52,7 @@ func TestIPv6(t *testing.T) {
 	})
 }
 
+// Locks work through these addresses, errors name them, and a server also listed under its IPv4 address is rejected.
 func TestUnixSocket(tt *testing.T) {
 	tt.Parallel()
 	t := &fixture{T: tt}

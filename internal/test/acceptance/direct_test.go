@@ -27,6 +27,8 @@ func (t *fixture) lockerReadyForDirectSend(opts ...redlock.Option) *redlock.Lock
 	return locker
 }
 
+// In a direct send, the caller of an idle single-node Locker does the round trip itself instead of using a worker. A
+// cancelled Lock and an early Unlock must still return well before the node timeout.
 func TestCallsThatMustNotBlockOnAnUnresponsiveNode(t *testing.T) {
 	t.Parallel()
 	const timeout = 10 * time.Second
@@ -59,8 +61,10 @@ func TestCallsThatMustNotBlockOnAnUnresponsiveNode(t *testing.T) {
 	}
 }
 
-// The node is frozen during each call. A stack dump shows the direct send, which otherwise affects only the speed.
-// The test is not parallel, because the dump would show the goroutines of other tests.
+// The node is frozen during each call. A stack dump shows the direct send, which otherwise affects only the speed. The
+// test is not parallel, because the dump would show the goroutines of other tests.
+//
+// In a direct send, the caller of an idle single-node Locker does the round trip itself instead of using a worker.
 func TestCancelledDirectSendKeepsTheConnectionAndOtherLocks(test *testing.T) {
 	t := startServers(test, 1)
 	n := t.Node(0)
@@ -83,6 +87,7 @@ func TestCancelledDirectSendKeepsTheConnectionAndOtherLocks(test *testing.T) {
 		n.Pause()
 		ctx, cancel := context.WithCancel(t.ctx())
 		time.AfterFunc(20*time.Millisecond, cancel)
+		// On real servers, the helper replaces this limit with hangTimeout.
 		t.assertReturnsWithin(10*time.Second, func() {
 			t.requireErrorMatches(errOf(locker.Lock(ctx, "x", redlock.Wait(time.Minute))), context.Canceled)
 		})
@@ -103,6 +108,8 @@ func TestCancelledDirectSendKeepsTheConnectionAndOtherLocks(test *testing.T) {
 
 // The reply that grants the lock also shows that the quarantine is over, which causes a NodeUp event. The observer
 // cancels the call and blocks. Lock must still return, and leave no key behind.
+//
+// In a direct send, the caller of an idle single-node Locker does the round trip itself instead of using a worker.
 func TestObserverDoesNotBlockTheCallerDuringADirectSend(t *testing.T) {
 	runOnServers(t, 1, func(t *fixture) {
 		var toClose atomic.Pointer[redlock.Locker]
@@ -139,6 +146,8 @@ func TestObserverDoesNotBlockTheCallerDuringADirectSend(t *testing.T) {
 	})
 }
 
+// In a direct send, the caller of an idle single-node Locker does the round trip itself instead of using a worker. Such
+// calls must recover from a broken connection and a paused node, and work concurrently.
 func TestDirectSendsOutlastFaults(t *testing.T) {
 	runOnServers(t, 1, func(t *fixture) {
 		ctx := context.Background()

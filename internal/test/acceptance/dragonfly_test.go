@@ -17,6 +17,8 @@ func (t *fixture) dragonflyURLs(dragonfly *serviceproxy.Dragonfly) []string {
 	return []string{"redis://" + serviceproxy.StartDragonfly(t.T, t.Node(0).Addr(), dragonfly).Addr()}
 }
 
+// A proxy imitates Dragonfly, which by default forbids scripts to access undeclared keys. The error must name the
+// server flag that allows them.
 func TestDragonflyWithDefaultFlagsIsRefused(t *testing.T) {
 	runOnServers(t, 1, func(t *fixture) {
 		_, err := redlock.Open(t.dragonflyURLs(&serviceproxy.Dragonfly{}), testOptions(minuteTTL)...)

@@ -48,7 +48,7 @@ func TestSilentlyDroppedConnectionIsReplaced(t *testing.T) {
 			return struct{ redis.UniversalClient }{c}
 		},
 	} {
-		runInBubble(t, func(t *fixture) {
+		runOnFiveSimulatedNodes(t, func(t *fixture) {
 			var f droppingFirewall
 			locker := t.lockerWithDefaults([]redis.UniversalClient{wrap(t.clientsWith(f.install)[0])})
 			f.dropNext.Store(true)
@@ -62,7 +62,7 @@ func TestShortLockOutlivesADroppedConnection(t *testing.T) {
 	t.Parallel()
 	// The periodic check, which comes 900 ms after the lock, meets the dropped connection before or after the renewal.
 	for _, dropAt := range []time.Duration{100 * time.Millisecond, 800 * time.Millisecond} {
-		runInBubble(t, func(t *fixture) {
+		runOnFiveSimulatedNodes(t, func(t *fixture) {
 			var f droppingFirewall
 			locker := t.lockerWithDefaults(t.clientsWith(f.install)[:1])
 			held := t.mustLock(locker.TryLock(t.ctx(), "x", redlock.TTL(2*time.Second)))
@@ -77,7 +77,7 @@ func TestShortLockOutlivesADroppedConnection(t *testing.T) {
 // A proxy that has lost its backend may accept connections, and never answer on them.
 func TestLockOutlivesAnOutageThatSwallowsHandshakes(t *testing.T) {
 	t.Parallel()
-	runInBubble(t, func(t *fixture) {
+	runOnFiveSimulatedNodes(t, func(t *fixture) {
 		var swallows atomic.Bool
 		locker := t.lockerWithDefaults(t.clientsWith(func(o *redis.Options) {
 			dial := o.Dialer
@@ -110,7 +110,7 @@ func TestLateExtendReplacesADroppedConnection(t *testing.T) {
 		// With an earlier drop, the extension is queued behind the periodic check.
 		for _, droppedFor := range []time.Duration{0, 1100 * time.Millisecond} {
 			for _, isWrapped := range []bool{false, true} {
-				runInBubble(t, func(t *fixture) {
+				runOnFiveSimulatedNodes(t, func(t *fixture) {
 					var f droppingFirewall
 					clients := t.clientsWith(f.install)[:1]
 					if isWrapped {

@@ -107,7 +107,7 @@ func TestEvictionOfAnyRecords(t *testing.T) {
 	}
 	for seed := range seeds {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			runInBubble(t, func(t *fixture) {
+			runOnFiveSimulatedNodes(t, func(t *fixture) {
 				random := rand.New(rand.NewPCG(seed, 0))
 				forEach(t.Nodes(), t.setAllKeysPolicy)
 				holder := t.newLocker(ttl)

@@ -49,7 +49,7 @@ func TestHungNodes(t *testing.T) {
 		})
 	})
 	for _, pool := range []int{0, 1} { // Zero selects the default pool size.
-		runInBubble(t, func(t *fixture) {
+		runOnFiveSimulatedNodes(t, func(t *fixture) {
 			t.runHungNodesScenario(t.lockerFromClients(t.clientsWith(func(o *redis.Options) { o.PoolSize = pool }), minuteTTL, withShortNodeTimeout))
 			t.waitForNoLockKeys()
 		})

@@ -59,11 +59,11 @@ func TestMaxTTLOfNewNodes(t *testing.T) {
 		"a long quarantine":                 {[]redlock.Option{short, redlock.WithMinQuarantine(time.Minute)}, 10 * second, 10 * second},
 	} {
 		t.Run(title, func(t *testing.T) {
-			runInBubble(t, func(t *fixture) {
+			runOnFiveSimulatedNodes(t, func(t *fixture) {
 				t.startQuarantines(t.plainLocker(tc.opts...))
 				t.assertMaxTTLOnAllNodes(tc.byFirstLock)
 			})
-			runInBubble(t, func(t *fixture) {
+			runOnFiveSimulatedNodes(t, func(t *fixture) {
 				locker := t.mustBootstrap(t.plainLocker(tc.opts...))
 				t.assertMaxTTLOnAllNodes(tc.byBootstrap)
 				t.assertTrue(locker.MaxTTL() == tc.byBootstrap, "the Locker reports %v", locker.MaxTTL())
@@ -76,7 +76,7 @@ func TestMaxTTLOfNewNodes(t *testing.T) {
 func TestFirstWaitIsExplainedOnce(t *testing.T) {
 	t.Parallel()
 	const explanation = "locks will become available in about 10s"
-	runInBubble(t, func(t *fixture) {
+	runOnFiveSimulatedNodes(t, func(t *fixture) {
 		var log bytes.Buffer
 		locker := t.plainLocker(redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
 		t.mustUnlock(t.mustAcquire(locker, "lock:a"))
@@ -87,7 +87,7 @@ func TestFirstWaitIsExplainedOnce(t *testing.T) {
 		t.assertTrue(strings.Contains(log.String(), "WithoutRestartGuard"), "the advice names no Go option:\n%s", &log)
 	})
 	// While any node still votes, skipping the quarantine is neither needed nor safe, so the log does not suggest it.
-	runInBubble(t, func(t *fixture) {
+	runOnFiveSimulatedNodes(t, func(t *fixture) {
 		var log bytes.Buffer
 		locker := t.mustBootstrap(t.plainLocker(redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil)))))
 		forEach(t.Nodes()[1:], t.flush)
@@ -100,7 +100,7 @@ func TestFirstWaitIsExplainedOnce(t *testing.T) {
 func TestForceBootstrap(t *testing.T) {
 	t.Parallel()
 	t.Run("it ends the wait of a client, and keeps the longest MaxTTL", func(t *testing.T) {
-		runInBubble(t, func(t *fixture) {
+		runOnFiveSimulatedNodes(t, func(t *fixture) {
 			waiter := t.plainLocker(redlock.WithMaxTTL(time.Hour))
 			got := t.startWaiters("lock:a", waiter)
 			time.Sleep(time.Second)
@@ -112,7 +112,7 @@ func TestForceBootstrap(t *testing.T) {
 		})
 	})
 	t.Run("every node gets the longest MaxTTL of any node", func(t *testing.T) {
-		runInBubble(t, func(t *fixture) {
+		runOnFiveSimulatedNodes(t, func(t *fixture) {
 			locker := t.plainLocker()
 			t.startQuarantines(locker)
 			t.runCommand(t.Node(2), "SET", keyspace.Epoch, strings.Replace(t.rawEpoch(2), "|10000|", "|30000|", 1))
@@ -121,7 +121,7 @@ func TestForceBootstrap(t *testing.T) {
 		})
 	})
 	t.Run("every node gets a token floor above all counters", func(t *testing.T) {
-		runInBubble(t, func(t *fixture) {
+		runOnFiveSimulatedNodes(t, func(t *fixture) {
 			highest := time.Now().Add(time.Hour).UnixMicro()
 			require.NoError(t, t.Node(4).Client().ZAdd(t.ctx(), keyspace.Counters, redis.Z{Score: float64(highest), Member: "1"}).Err())
 			require.NoError(t, t.plainLocker().ForceBootstrap(t.ctx()))
@@ -131,7 +131,7 @@ func TestForceBootstrap(t *testing.T) {
 		})
 	})
 	t.Run("tokens begin a minute ahead of the clocks", func(t *testing.T) {
-		runInBubble(t, func(t *fixture) {
+		runOnFiveSimulatedNodes(t, func(t *fixture) {
 			t.startQuarantines(t.plainLocker())
 			require.NoError(t, t.plainLocker().ForceBootstrap(t.ctx()))
 			lead := time.Until(time.UnixMicro(int64(t.mustTryAcquire(t.plainLocker(), "lock:a").Token())))
@@ -139,7 +139,7 @@ func TestForceBootstrap(t *testing.T) {
 		})
 	})
 	t.Run("it fails if any node already votes", func(t *testing.T) {
-		runInBubble(t, func(t *fixture) {
+		runOnFiveSimulatedNodes(t, func(t *fixture) {
 			t.mustAcquireOnAllNodes(t.mustBootstrap(t.plainLocker()), "lock:a")
 			forEach(t.Nodes()[1:], t.flush)
 			locker := t.plainLocker()
@@ -148,7 +148,7 @@ func TestForceBootstrap(t *testing.T) {
 		})
 	})
 	t.Run("it fails if a node still has a long lock, but not if only the lock's records remain", func(t *testing.T) {
-		runInBubble(t, func(t *fixture) {
+		runOnFiveSimulatedNodes(t, func(t *fixture) {
 			holder := t.mustBootstrap(t.plainLocker())
 			require.NoError(t, errOf(t.mustTryAcquire(holder, "lock:a", redlock.Lease(time.Hour)).Detach()))
 			require.Eventually(t, hangTimeout, "all nodes have the lock", func() bool {
@@ -170,7 +170,7 @@ func TestForceBootstrap(t *testing.T) {
 		require.NoError(f, locker.ForceBootstrap(f.ctx()))
 	})
 	t.Run("a node that restarts during the call does not vote", func(t *testing.T) {
-		runInBubble(t, func(t *fixture) {
+		runOnFiveSimulatedNodes(t, func(t *fixture) {
 			locker := t.plainLocker()
 			t.Node(4).Delay(50 * time.Millisecond)
 			time.AfterFunc(10*time.Millisecond, func() { t.restartEmpty(t.Node(0)) })
@@ -183,7 +183,7 @@ func TestForceBootstrap(t *testing.T) {
 // A Locker without the restart guard warns once for each node on which other clients use the guard.
 func TestBypassedGuardIsReported(t *testing.T) {
 	t.Parallel()
-	runInBubble(t, func(t *fixture) {
+	runOnFiveSimulatedNodes(t, func(t *fixture) {
 		var recorder eventRecorder
 		unguarded := []redlock.Option{redlock.WithoutRestartGuard(), redlock.WithNamespace("shop:"), recorder.observer(redlock.NodeGuardBypassed)}
 		early := t.plainLocker(unguarded...)

@@ -82,7 +82,7 @@ type fixture struct {
 // Pass redlocktest.Proxied if f uses Delay or Cut.
 func runOnFiveNodes(t *testing.T, f func(*fixture), opts ...redlocktest.Option) {
 	t.Parallel()
-	t.Run("embedded", func(t *testing.T) { runInBubble(t, f, opts...) })
+	t.Run("embedded", func(t *testing.T) { runOnFiveSimulatedNodes(t, f, opts...) })
 	if longTestsEnabled {
 		t.Run("servers", func(t *testing.T) { f(startServers(t, 5, opts...)) })
 	}
@@ -91,12 +91,13 @@ func runOnFiveNodes(t *testing.T, f func(*fixture), opts ...redlocktest.Option) 
 // runInBubbleAndOnServers is like runOnFiveNodes, but always includes the real servers.
 func runInBubbleAndOnServers(t *testing.T, f func(*fixture), opts ...redlocktest.Option) {
 	t.Parallel()
-	t.Run("embedded", func(t *testing.T) { runInBubble(t, f, opts...) })
+	t.Run("embedded", func(t *testing.T) { runOnFiveSimulatedNodes(t, f, opts...) })
 	t.Run("servers", func(t *testing.T) { f(startServers(t, 5, opts...)) })
 }
 
-// runInBubble runs f on five embedded nodes, with a fake clock that advances only when all goroutines are blocked.
-func runInBubble(t *testing.T, f func(*fixture), opts ...redlocktest.Option) {
+// runOnFiveSimulatedNodes runs f on five embedded nodes, with a fake clock that advances only when all goroutines are
+// blocked (a synctest bubble).
+func runOnFiveSimulatedNodes(t *testing.T, f func(*fixture), opts ...redlocktest.Option) {
 	runSynctest(t, func(t *testing.T) {
 		// Periodic timers keep a hung bubble from being reported as a deadlock.
 		watchdog := time.AfterFunc(15*time.Minute, func() {

@@ -51,7 +51,7 @@ func TestDoubleGrant(t *testing.T) {
 			if !needsDisk {
 				t.Run(name+"/"+rules+"/embedded", func(t *testing.T) {
 					t.Parallel()
-					runInBubble(t, run, persist)
+					runOnFiveSimulatedNodes(t, run, persist)
 				})
 			}
 			// The guard depends on what real servers report about themselves, so that case always runs on them.
@@ -170,7 +170,7 @@ func TestFleetVotesByItself(t *testing.T) {
 	for quarantine, opts := range map[time.Duration][]redlock.Option{
 		1500 * time.Millisecond: {redlock.WithMinQuarantine(time.Second)}, 10 * time.Second: nil,
 	} {
-		runInBubble(t, func(t *fixture) {
+		runOnFiveSimulatedNodes(t, func(t *fixture) {
 			var recorder eventRecorder
 			began := time.Now()
 			opts = append(opts, redlock.WithTTL(time.Second), redlock.WithMaxTTL(1500*time.Millisecond),
@@ -265,7 +265,7 @@ func TestNoExtraRoundTrips(t *testing.T) {
 func TestShortLivedProgramsBringANodeBack(t *testing.T) {
 	const ttl = 10 * time.Second
 	t.Parallel()
-	runInBubble(t, func(t *fixture) {
+	runOnFiveSimulatedNodes(t, func(t *fixture) {
 		require.NoError(t, t.newLocker(ttl).Close())
 		runShortProcess := func() {
 			locker := t.lockerFromClients(t.Clients(), ttl, withShortNodeTimeout)

@@ -28,7 +28,7 @@ func (c lateGrantConn) Read(p []byte) (int, error) {
 
 // One node's handoff message arrives after the waiter has acquired, extended and detached the lock. The Locker must not
 // respond with a release, which would leave a tombstone, so that the next catch-up would free the lock on all nodes
-// (R19).
+// (R19). A tombstone records that a value was released, and a catch-up copies long locks to a restarted node.
 func TestLateHandoffMessageDoesNotReleaseADetachedLongLock(t *testing.T) {
 	t.Parallel()
 	runOnThreeNodes(t, "the message comes after the MaxTTL", lowMaxTTL, func(t *fixture) {

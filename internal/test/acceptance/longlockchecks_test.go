@@ -29,6 +29,8 @@ func (t *fixture) leaseOnBareMajority(locker *redlock.Locker, size int) *redlock
 	return lock
 }
 
+// A long lock has a TTL above the MaxTTL, so it outlasts the quarantine of a restarted node. The holder must detect the
+// loss by the time another client acquires the lock.
 func TestHolderLearnsThatAllNodesHaveLostItsLongLock(t *testing.T) {
 	t.Parallel()
 	for name, option := range map[string]redlock.LockOption{"Lease": redlock.Lease(week), "TTL": redlock.TTL(week)} {
@@ -41,6 +43,8 @@ func TestHolderLearnsThatAllNodesHaveLostItsLongLock(t *testing.T) {
 	}
 }
 
+// Deleting a node's epoch key simulates a restart and starts a quarantine. The holder must notice the shortened expiry,
+// and extend the key to cover its lease again.
 func TestHolderRestoresTheLastExtensionThatTheOnlyNodeHasLost(t *testing.T) {
 	runOnFiveNodes(t, func(t *fixture) {
 		lock := t.mustTryAcquire(t.mustBootstrap(t.shortQuarantineLocker(t.Clients()[:1], lowMaxTTL)), "lock:a",
@@ -160,6 +164,8 @@ func TestLeaseSurvivesOneOfTwoNodesThatComesBackWithThePreviousHolder(t *testing
 	})
 }
 
+// Deleting a node's epoch key simulates a restart and starts a quarantine. The holder's check must restore the key's
+// expiry, including the 1% allowance for clock drift, without prolonging the lease.
 func TestCheckRestoresAShortenedExpiryWithDriftAllowance(t *testing.T) {
 	runOnFiveNodes(t, func(t *fixture) {
 		lock := t.mustTryAcquire(t.mustBootstrap(t.lockerOnFirstNodes(1)), "lock:a", redlock.Lease(time.Hour))
@@ -217,6 +223,8 @@ func TestRenewalLearnsOfARevocationWhileHalfOfTheNodesAreDown(t *testing.T) {
 	})
 }
 
+// Only nodes 0 and 1 have the one-hour lease. When the holder checks for a missed ForceUnlock, it also writes the key
+// to node 2. That key must outlive the lease by the 1% allowance for clock drift.
 func TestRevocationCheckRepairsWithDriftAllowance(t *testing.T) {
 	runOnFiveNodes(t, func(t *fixture) {
 		lock := t.leaseOnBareMajority(t.mustBootstrap(t.lockerOnFirstNodes(3, redlock.WithRevocation())), 3)

@@ -14,6 +14,8 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
+// All nodes evict the key of a detached one-hour lease. They still list it as a long lock, so the key is restored and
+// the lease can be resumed.
 func TestEvictedLeaseComesBack(t *testing.T) {
 	t.Parallel()
 	for _, size := range []int{1, 3} {
@@ -50,7 +52,8 @@ const raiseFloor = `local rest, floor = string.match(redis.call('GET', 'redlock:
 	return redis.call('SET', 'redlock:epoch', rest .. string.format('%.0f', floor + 1))`
 
 // In a fast rolling restart, the new epoch of one node triggers a check, which finds that the next node has lost its
-// data.
+// data. The raiseFloor script changes a node's epoch (its membership record) as if the node had been through a
+// quarantine.
 func TestLeaseOnABareMajoritySurvivesARollingRestart(t *testing.T) {
 	t.Parallel()
 	runOnThreeNodes(t, "the third node has another value", lowMaxTTL, func(t *fixture) {

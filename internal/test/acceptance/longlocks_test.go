@@ -87,6 +87,9 @@ func (b *logBuffer) option() redlock.Option {
 	return redlock.WithLogger(slog.New(slog.NewTextHandler(b, nil)))
 }
 
+// A long lock has a TTL above the MaxTTL, so it outlasts the quarantine of a restarted node. Each node therefore lists
+// its long locks, and they are copied to a restarted node before it votes again. The MaxTTL is 2 s here, and the
+// argument of threeNodeLocker is the Locker's TTL.
 func TestLongLocksSurviveRestarts(t *testing.T) {
 	t.Parallel()
 	runOnThreeNodes(t, "a detached lease is resumed after all nodes restart without data", lowMaxTTL, func(t *fixture) {
@@ -261,6 +264,8 @@ func TestOneNodeKeepsALongLockWithItsData(t *testing.T) {
 	}, redlocktest.Persist(redlocktest.Always))
 }
 
+// Locks with a TTL above the MaxTTL are copied to restarted nodes, but must not remain anywhere after a release.
+// Deleting a node's epoch key simulates a restart and starts a quarantine.
 func TestReleasedLongLocksAreNotCopied(t *testing.T) {
 	t.Parallel()
 	runOnThreeNodes(t, "a node that had refused the lock gets the release", lowMaxTTL, func(t *fixture) {

@@ -46,10 +46,11 @@ func (t *fixture) requireNoneLost(sets []*multilock.Lock) {
 	}
 }
 
-// A Locker admits only as many locks as it can renew, so none of the granted locks expires.
+// A Locker admits only as many locks as it can renew, so none of the granted locks expires. The test requests 200
+// multi-locks of 100 names each over a 150 ms round trip, and ignores those that fail with ErrOverloaded.
 func TestMultiLocksAreLimitedToRenewalCapacity(t *testing.T) {
 	t.Parallel()
-	runInBubble(t, func(t *fixture) {
+	runOnFiveSimulatedNodes(t, func(t *fixture) {
 		const ttl = 4 * time.Second
 		locker := t.mustBootstrap(t.lockerFromClients(t.Clients()[:1], ttl))
 		addLatency(t.Node(0))
@@ -65,7 +66,7 @@ func TestMultiLocksAreLimitedToRenewalCapacity(t *testing.T) {
 // The keys expire on node 2 during a partition. They must all be restored there before node 0 fails.
 func TestManyLocksAreRepairedBeforeTheNextFailure(t *testing.T) {
 	t.Parallel()
-	runInBubble(t, func(t *fixture) {
+	runOnFiveSimulatedNodes(t, func(t *fixture) {
 		const ttl = 3 * time.Second
 		locker := t.mustBootstrap(t.lockerFromClients(t.Clients()[:3], ttl))
 		sets := t.tryMultiLocksOf100(locker, 25)
@@ -80,9 +81,11 @@ func TestManyLocksAreRepairedBeforeTheNextFailure(t *testing.T) {
 	})
 }
 
+// Renewing 5,000 locks over a 150 ms round trip takes more than a second. A lock with a 1 s TTL must not wait behind
+// them.
 func TestShortLockSurvivesAmongManyLongerLocks(t *testing.T) {
 	t.Parallel()
-	runInBubble(t, func(t *fixture) {
+	runOnFiveSimulatedNodes(t, func(t *fixture) {
 		locker := t.mustBootstrap(t.lockerFromClients(t.Clients()[:1], 10*time.Second, redlock.WithNodeTimeout(250*time.Millisecond)))
 		sets := t.tryMultiLocksOf100(locker, 50)
 		short := t.mustLock(locker.TryLock(t.ctx(), "short", redlock.TTL(time.Second)))

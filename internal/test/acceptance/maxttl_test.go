@@ -121,6 +121,9 @@ func (t *fixture) requireCaughtUpWithMaxTTL(maxTTL time.Duration) {
 
 // Nodes lose a held lock, often around a change of the MaxTTL. Whatever TTL the next client uses, it must not acquire
 // the lock before the old one has expired, and the nodes must end up with the same MaxTTL.
+//
+// The nodes start with the MaxTTL passed to runOnThreeNodes: lowMaxTTL is 2 s, and highMaxTTL 10 s. The epoch is the
+// record in which a node stores its MaxTTL, so restarting with an old epoch simulates a restored snapshot.
 func TestRestartsWithMixedTTLs(t *testing.T) {
 	t.Parallel()
 	for name, opt := range map[string]redlock.Option{"with tokens": nil, "without tokens": redlock.WithoutFencing()} {
@@ -265,6 +268,8 @@ func TestRestartsWithMixedTTLs(t *testing.T) {
 	})
 }
 
+// The nodes start with the MaxTTL passed to runOnThreeNodes: lowMaxTTL is 2 s, and highMaxTTL 10 s. The argument of
+// threeNodeLocker is the Locker's TTL.
 func TestSetMaxTTL(t *testing.T) {
 	t.Parallel()
 	runOnThreeNodes(t, "increase", lowMaxTTL, func(t *fixture) {
@@ -331,10 +336,11 @@ func TestSetMaxTTL(t *testing.T) {
 }
 
 // A round that lasts as long as a quarantine must fail. It could otherwise count a vote that a node has since lost, and
-// that the other nodes did not know about when that node caught up.
+// that the other nodes did not know about when that node caught up. Here a 5 s delay in each direction makes a round
+// last 10 s.
 func TestRoundLongerThanAQuarantine(t *testing.T) {
 	t.Parallel()
-	runInBubble(t, func(t *fixture) {
+	runOnFiveSimulatedNodes(t, func(t *fixture) {
 		locker := t.newLocker(2*time.Minute, redlock.WithNodeTimeout(30*time.Second))
 		lock := t.mustTryAcquire(locker, "lock:a")
 		until := lock.Until()
@@ -349,7 +355,7 @@ func TestRoundLongerThanAQuarantine(t *testing.T) {
 // change.
 func TestLateCatchUpKeepsTheNewMaxTTL(t *testing.T) {
 	t.Parallel()
-	runInBubble(t, func(t *fixture) {
+	runOnFiveSimulatedNodes(t, func(t *fixture) {
 		locker := t.mustBootstrap(t.threeNodeLocker(lowMaxTTL))
 		held := make(chan struct{})
 		var once atomic.Bool

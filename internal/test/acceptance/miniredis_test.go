@@ -269,6 +269,7 @@ var miniredisScenarios = map[string]func(*miniredisFixture){
 	},
 }
 
+// Each scenario exercises one feature on unmodified miniredis: on three servers, and on one through each client type.
 func TestMiniredis(t *testing.T) {
 	t.Parallel()
 	for title, scenario := range miniredisScenarios {

@@ -135,7 +135,7 @@ func TestNamespaceAndKeyPrefixExcludeEachOther(t *testing.T) {
 // so it has to recognise its namespace's marker (the value of a shared lock's key) in the reply to a poll.
 func TestWaitingReaderKnowsTheMarkerOfItsNamespace(t *testing.T) {
 	t.Parallel()
-	runInBubble(t, func(t *fixture) {
+	runOnFiveSimulatedNodes(t, func(t *fixture) {
 		t.defaultOptions = []redlock.Option{withShopNamespace}
 		held := t.mustLock(t.newLocker(minuteTTL).RLock(t.ctx(), "a"))
 		var writerIsDead atomic.Bool

@@ -35,7 +35,7 @@ func TestListedTwice(tt *testing.T) {
 // A duplicate that was down at startup is detected when it comes up, and gets only one vote.
 func TestDuplicateFoundLater(t *testing.T) {
 	t.Parallel()
-	runInBubble(t, func(t *fixture) {
+	runOnFiveSimulatedNodes(t, func(t *fixture) {
 		duplicated, alias := t.Node(0), t.Node(0).Options()
 		alias.Addr = "127.0.0.1:99" // The Dialer still connects to node 0.
 		duplicated.Kill()

@@ -58,11 +58,11 @@ func (t *fixture) requireLockPromptlyAfterOutage(locker *redlock.Locker, outage 
 func TestFirstLockAfterAnOutage(t *testing.T) {
 	t.Parallel()
 	for outage := 6010 * time.Millisecond; outage < 7*time.Second; outage += 330 * time.Millisecond {
-		runInBubble(t, func(t *fixture) {
+		runOnFiveSimulatedNodes(t, func(t *fixture) {
 			var f firewall
 			t.requireLockPromptlyAfterOutage(t.lockerBehindFirewall(&f, 3), outage, func() { f.closed.Store(false) })
 		})
-		runInBubble(t, func(t *fixture) {
+		runOnFiveSimulatedNodes(t, func(t *fixture) {
 			locker := t.newLocker(minuteTTL, withShortNodeTimeout)
 			forEach(t.Nodes(), (*server).Pause)
 			t.requireLockPromptlyAfterOutage(locker, outage, func() { forEach(t.Nodes(), (*server).Resume) })
@@ -83,7 +83,7 @@ func TestProbesAreUrgentOnlyWhileCallsLackAMajority(t *testing.T) {
 		"calls have stopped": {nodesDown: 3, callsContinue: false, minDials: 1, maxDials: 2},
 		"calls fail":         {nodesDown: 3, callsContinue: true, minDials: 20, maxDials: 26},
 	} {
-		runInBubble(t, func(t *fixture) {
+		runOnFiveSimulatedNodes(t, func(t *fixture) {
 			var f firewall
 			locker := t.lockerBehindFirewall(&f, tc.nodesDown)
 			for tenths := range 60 {

@@ -52,6 +52,8 @@ func (t *fixture) keepInQuarantine(nodes []*server, d time.Duration, watch func(
 	}
 }
 
+// A quarantined node renews a lock for at most the MaxTTL of 10 s. Locks with a longer TTL must survive three restarts
+// with 5 s of downtime each, and then regain their full TTL.
 func TestEveryKindOfLongLockOutlastsRestarts(t *testing.T) {
 	t.Parallel()
 	for _, ttl := range []time.Duration{11 * time.Second, longTTL, 30 * time.Second} {
@@ -87,7 +89,8 @@ func TestEveryKindOfLongLockOutlastsRestarts(t *testing.T) {
 	}
 }
 
-// A promoted master may stop renewing at any moment, so the test measures the minimum remaining validity of the lock.
+// A promoted master may stop renewing at any moment, so the test measures the minimum remaining validity of the lock. A
+// quarantined node renews a lock for at most the MaxTTL of 10 s. The lock's TTL is 14 s.
 func TestLongLockInQuarantineKeepsMostOfTheMaxTTL(t *testing.T) {
 	t.Parallel()
 	minValidity := func(t *fixture, lock *redlock.Lock, quarantined []*server) time.Duration {
@@ -111,6 +114,8 @@ func TestLongLockInQuarantineKeepsMostOfTheMaxTTL(t *testing.T) {
 	}, redlock.WithNodeTimeout(3*time.Second))
 }
 
+// A quarantined node renews a lock for at most the MaxTTL of 10 s. Each subtest names a reason for these short renewals
+// to stop. longTTL is 14 s.
 func TestShortRenewalsOfLongLocksEnd(t *testing.T) {
 	t.Parallel()
 	runOnThreePersistentNodes(t, "when MaxHold is reached", func(t *fixture, locker *redlock.Locker) {
@@ -155,9 +160,11 @@ func TestShortRenewalsOfLongLocksEnd(t *testing.T) {
 	}, countRenewals)
 }
 
+// A quarantined node renews a lock for at most the MaxTTL of 10 s. These short renewals must share requests (bundles),
+// even if the locks have different TTLs.
 func TestShortRenewalsOfLongLocksAreBundled(t *testing.T) {
 	t.Parallel()
-	runInBubble(t, func(t *fixture) {
+	runOnFiveSimulatedNodes(t, func(t *fixture) {
 		const lockCount = 50
 		locker := t.mustBootstrap(t.mustOpen(redlock.New(t.Clients()[:1])))
 		var locks []*redlock.Lock
@@ -180,6 +187,8 @@ func TestShortRenewalsOfLongLocksAreBundled(t *testing.T) {
 	}, redlocktest.Tapped())
 }
 
+// A quarantined node renews a lock for at most the MaxTTL of 10 s. Extend uses such renewals while it waits for the
+// full extension. Deleting a node's epoch key simulates a restart and starts a quarantine.
 func TestExtendKeepsALongLeaseAliveInQuarantine(t *testing.T) {
 	t.Parallel()
 	runOnThreePersistentNodes(t, "it returns when the whole TTL is confirmed", func(t *fixture, locker *redlock.Locker) {
@@ -199,10 +208,11 @@ func TestExtendKeepsALongLeaseAliveInQuarantine(t *testing.T) {
 	})
 }
 
-// Thousands of locks may be retrying, so short renewals must slow down as the others do.
+// Thousands of locks may be retrying, so short renewals must slow down as the others do. A short renewal extends a lock
+// with a longer TTL by only the MaxTTL.
 func TestShortRenewalsBackOffWhileTheNodesAreDown(t *testing.T) {
 	t.Parallel()
-	runInBubble(t, func(t *fixture) {
+	runOnFiveSimulatedNodes(t, func(t *fixture) {
 		var renewals atomic.Int64
 		countRenewals := redlock.WithObserver(func(_ context.Context, e redlock.Event) {
 			if e.Kind == redlock.RenewEnded {

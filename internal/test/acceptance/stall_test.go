@@ -88,7 +88,7 @@ func TestCallsOutlastAStall(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			for _, size := range []int{1, 3} {
 				for _, s := range stalls {
-					runInBubble(t, func(t *fixture) {
+					runOnFiveSimulatedNodes(t, func(t *fixture) {
 						locker := t.lockerWithDefaults(t.Clients()[:size])
 						held := t.mustTryAcquire(locker, "held")
 						time.Sleep(time.Millisecond)
@@ -107,7 +107,7 @@ func TestCallsOutlastAStall(t *testing.T) {
 func TestRenewalsOutlastAStall(t *testing.T) {
 	t.Parallel()
 	for _, names := range [][]string{{"alone"}, {"in a", "bundle"}} {
-		runInBubble(t, func(t *fixture) {
+		runOnFiveSimulatedNodes(t, func(t *fixture) {
 			var failures atomic.Int64
 			locker := t.lockerWithDefaults(t.Clients()[:1], redlock.WithObserver(func(_ context.Context, e redlock.Event) {
 				if e.Err != nil {
@@ -128,7 +128,7 @@ func TestRenewalsOutlastAStall(t *testing.T) {
 // the new handshake, and succeed when the stall ends.
 func TestNewConnectionDuringAStall(t *testing.T) {
 	t.Parallel()
-	runInBubble(t, func(t *fixture) {
+	runOnFiveSimulatedNodes(t, func(t *fixture) {
 		locker := t.lockerWithDefaults(t.Clients()[:1])
 		pauseFor(t.Nodes()[:1], 2900*time.Millisecond)
 		t.assertDuration("on a second connection", 2900*time.Millisecond, func() {
@@ -146,6 +146,8 @@ func TestNewConnectionDuringAStall(t *testing.T) {
 	})
 }
 
+// The stall timeout is how long a call waits for an unresponsive node that it needs for a quorum. Each case names the
+// limit that decides when TryLock fails. The default TTL is 10 s.
 func TestStallTimeoutLimits(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
@@ -161,7 +163,7 @@ func TestStallTimeoutLimits(t *testing.T) {
 		"an explicit node timeout":  {options: []redlock.Option{redlock.WithNodeTimeout(defaultNodeTimeout)}, want: defaultNodeTimeout},
 	} {
 		t.Run(name, func(t *testing.T) {
-			runInBubble(t, func(t *fixture) {
+			runOnFiveSimulatedNodes(t, func(t *fixture) {
 				locker := t.lockerWithDefaults(t.Clients()[:1], tc.options...)
 				t.Node(0).Pause()
 				t.requireNoQuorumAfter(tc.want, locker, tc.lock...)
@@ -196,7 +198,7 @@ func TestCallerLimitsTheWaitForAnUnresponsiveNode(t *testing.T) {
 			return held.Unlock(t.timeoutCtx(limit))
 		},
 	} {
-		runInBubble(t, func(t *fixture) {
+		runOnFiveSimulatedNodes(t, func(t *fixture) {
 			locker := t.lockerWithDefaults(t.Clients()[:1])
 			held := t.mustTryAcquire(locker, "held")
 			t.Node(0).Pause()
@@ -209,7 +211,7 @@ func TestCallerLimitsTheWaitForAnUnresponsiveNode(t *testing.T) {
 func TestContextLimitsAnUnlockDuringADowngrade(t *testing.T) {
 	t.Parallel()
 	const limit = 400 * time.Millisecond
-	runInBubble(t, func(t *fixture) {
+	runOnFiveSimulatedNodes(t, func(t *fixture) {
 		held := t.mustTryAcquire(t.lockerWithDefaults(t.Clients()[:1]), "x")
 		t.Node(0).Pause()
 		var downgrade sync.WaitGroup
@@ -226,7 +228,7 @@ func TestContextLimitsAnUnlockDuringADowngrade(t *testing.T) {
 func TestMinHoldIsNotProlongedByAStall(t *testing.T) {
 	t.Parallel()
 	const minHold, stallLength = 8 * time.Second, 2 * time.Second
-	runInBubble(t, func(t *fixture) {
+	runOnFiveSimulatedNodes(t, func(t *fixture) {
 		locker := t.lockerWithDefaults(t.Clients()[:1])
 		held := t.mustLock(locker.TryLock(t.ctx(), "x", redlock.MinHold(minHold)))
 		pauseFor(t.Nodes()[:1], stallLength)
@@ -237,9 +239,11 @@ func TestMinHoldIsNotProlongedByAStall(t *testing.T) {
 	})
 }
 
+// The first TryLock on a paused node fails after 3 s and marks the node as down, so the second fails without waiting. A
+// killed node causes no wait either.
 func TestNodeThatIsDownFailsCallsImmediately(t *testing.T) {
 	t.Parallel()
-	runInBubble(t, func(t *fixture) {
+	runOnFiveSimulatedNodes(t, func(t *fixture) {
 		locker := t.lockerWithDefaults(t.Clients()[:1])
 		t.Node(0).Pause()
 		t.requireNoQuorumAfter(defaultStallTimeout, locker)
@@ -255,7 +259,7 @@ func TestNodeThatIsDownFailsCallsImmediately(t *testing.T) {
 // round waits only for the node timeout, and not at all once the hung nodes are marked as down.
 func TestHungMinorityGetsOnlyTheNodeTimeout(t *testing.T) {
 	t.Parallel()
-	runInBubble(t, func(t *fixture) {
+	runOnFiveSimulatedNodes(t, func(t *fixture) {
 		locker := t.lockerWithDefaults(t.Clients())
 		t.runCommand(t.Node(0), "set", "x", "other", "px", time.Minute.Milliseconds())
 		forEach(t.Nodes()[3:], (*server).Pause)
@@ -265,7 +269,7 @@ func TestHungMinorityGetsOnlyTheNodeTimeout(t *testing.T) {
 			})
 		}
 	})
-	runInBubble(t, func(t *fixture) {
+	runOnFiveSimulatedNodes(t, func(t *fixture) {
 		locker := t.lockerWithDefaults(t.Clients())
 		t.runCommand(t.Node(0), "set", "x", "other", "px", time.Minute.Milliseconds())
 		forEach(t.Nodes()[3:], (*server).Pause)
@@ -286,6 +290,7 @@ func TestDirectSendsDuringAStall(t *testing.T) {
 		time.Sleep(10 * time.Millisecond)
 		t.Node(0).Pause()
 		defer t.Node(0).Resume()
+		// On real servers, the helper replaces this limit with hangTimeout.
 		t.assertReturnsWithin(2*time.Second, func() {
 			t.requireErrorMatches(held.Unlock(t.timeoutCtx(400*time.Millisecond)),
 				redlock.ErrNoQuorum, context.DeadlineExceeded)
@@ -295,7 +300,7 @@ func TestDirectSendsDuringAStall(t *testing.T) {
 
 func TestLateExtendOutlastsAStallDespiteALongBackoff(t *testing.T) {
 	t.Parallel()
-	runInBubble(t, func(t *fixture) {
+	runOnFiveSimulatedNodes(t, func(t *fixture) {
 		locker := t.lockerWithDefaults(t.Clients()[:1], redlock.WithRetry(func(int) time.Duration { return time.Second }))
 		lock := t.mustLock(locker.TryLock(t.ctx(), "a", redlock.Lease(10*time.Second)))
 		time.Sleep(time.Until(lock.Until()) - 1800*time.Millisecond)
@@ -306,7 +311,7 @@ func TestLateExtendOutlastsAStallDespiteALongBackoff(t *testing.T) {
 
 func TestLateExtendFailsNoOtherCallInAStall(t *testing.T) {
 	t.Parallel()
-	runInBubble(t, func(t *fixture) {
+	runOnFiveSimulatedNodes(t, func(t *fixture) {
 		locker := t.lockerWithDefaults(t.Clients()[:1])
 		lock := t.mustLock(locker.TryLock(t.ctx(), "a", redlock.Lease(10*time.Second)))
 		time.Sleep(time.Until(lock.Until()) - 900*time.Millisecond)

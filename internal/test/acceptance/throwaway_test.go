@@ -45,6 +45,8 @@ func flushMasters(ctx context.Context, client redis.UniversalClient) error {
 	return client.FlushAll(ctx).Err()
 }
 
+// After BootstrapThrowAway, locks work immediately, even if the servers have other data, were flushed or are in
+// quarantine.
 func TestThrowAwayServer(t *testing.T) {
 	t.Parallel()
 	f := startServers(t, 1)
@@ -52,12 +54,16 @@ func TestThrowAwayServer(t *testing.T) {
 	f.requireThrowAwayGrantsImmediately(f.wrappedClientAt(f.Node(0).Addr()), redlock.WithNamespace("shop:"))
 }
 
+// After BootstrapThrowAway, locks work immediately, even if the servers have other data, were flushed or are in
+// quarantine.
 func TestThrowAwaySentinel(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	f, group := replicatedGroup(t)
 	f.requireThrowAwayGrantsImmediately(f.closeOnCleanup(redis.NewFailoverClient(group.FailoverOptions())))
 }
 
+// After BootstrapThrowAway, locks work immediately, even if the servers have other data, were flushed or are in
+// quarantine.
 func TestThrowAwayCluster(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	t.Parallel()
@@ -66,7 +72,7 @@ func TestThrowAwayCluster(t *testing.T) {
 }
 
 func TestThrowAwayNodes(t *testing.T) {
-	runInBubble(t, func(t *fixture) {
+	runOnFiveSimulatedNodes(t, func(t *fixture) {
 		locker := t.mustOpen(redlock.New(t.Clients(), redlock.WithMaxTTL(time.Minute)))
 		require.NoError(t, redlocktest.BootstrapThrowAwayNodes(t.ctx(), locker))
 		t.assertMaxTTLOnAllNodes(time.Minute)

@@ -71,6 +71,8 @@ func (s *slowHandshakes) install(o *redis.Options) {
 	}
 }
 
+// A simulated TLS server handles one handshake at a time, even abandoned ones, so repeated dials would delay its
+// recovery. A 2 s stall must cause no new handshake, and a 5 s stall one per client.
 func TestStallCostsEachClientOneHandshakeAtMost(t *testing.T) {
 	t.Parallel()
 	const clients = 40
@@ -83,7 +85,7 @@ func TestStallCostsEachClientOneHandshakeAtMost(t *testing.T) {
 		{length: 5 * time.Second, usesNetDialer: true, wantHandshakes: clients},
 		{length: 5 * time.Second, usesNetDialer: false, wantHandshakes: clients},
 	} {
-		runInBubble(t, func(t *fixture) {
+		runOnFiveSimulatedNodes(t, func(t *fixture) {
 			server := slowHandshakes{usesNetDialer: row.usesNetDialer, busyUntil: make(chan time.Time, 1)}
 			server.busyUntil <- time.Now()
 			var lockers []*redlock.Locker
@@ -106,11 +108,13 @@ func TestStallCostsEachClientOneHandshakeAtMost(t *testing.T) {
 	}
 }
 
+// A simulated TLS server stalls for longer than the 10 s TTL. Clients redial to save their locks, but must not overload
+// the server, which handles one handshake at a time.
 func TestExpiringLocksCostFewHandshakes(t *testing.T) {
 	t.Parallel()
 	const clients = 40
 	const length = 11 * time.Second
-	runInBubble(t, func(t *fixture) {
+	runOnFiveSimulatedNodes(t, func(t *fixture) {
 		server := slowHandshakes{usesNetDialer: true, busyUntil: make(chan time.Time, 1)}
 		server.busyUntil <- time.Now()
 		var lockers []*redlock.Locker
@@ -225,11 +229,13 @@ func (a *movingAddress) dialHungServer(ctx context.Context) (net.Conn, error) {
 	return near, nil
 }
 
+// During the outage the address leads to a server that hangs at the given step, and afterwards to a healthy server. The
+// Locker must be ready within 2 s of the switch.
 func TestClientWithTLSLeavesAHungServer(t *testing.T) {
 	t.Parallel()
 	for _, step := range []hangStep{hangInTCP, hangInTLS, hangInCommands} {
 		for outage := 3500 * time.Millisecond; outage < 9*time.Second; outage += 700 * time.Millisecond {
-			runInBubble(t, func(t *fixture) {
+			runOnFiveSimulatedNodes(t, func(t *fixture) {
 				address := movingAddress{hangsIn: step}
 				locker := t.lockerWithDefaults(t.clientsWith(address.install)[:1])
 				address.hangFor(t, outage)
@@ -249,7 +255,7 @@ func TestHeldLockReachesASuccessorThatLooksLikeTheHungServer(t *testing.T) {
 		for _, step := range []hangStep{hangInTCP, hangInTLS, hangInCommands} {
 			// The lock has 6.9 s left when the outage begins.
 			for outage := 2500 * time.Millisecond; outage <= 6100*time.Millisecond; outage += 1200 * time.Millisecond {
-				runInBubble(t, func(t *fixture) {
+				runOnFiveSimulatedNodes(t, func(t *fixture) {
 					address := movingAddress{
 						hangsIn:      step,
 						isProxy:      client == "behind a proxy",
@@ -270,11 +276,13 @@ func TestHeldLockReachesASuccessorThatLooksLikeTheHungServer(t *testing.T) {
 	}
 }
 
+// A proxy leads to a hung server during the outage, and then to a healthy server whose TLS handshake takes 700 ms. The
+// Locker must let that slow handshake finish and keep its lock.
 func TestHeldLockReachesASuccessorWhoseDialOutlastsARequest(t *testing.T) {
 	t.Parallel()
 	for _, step := range []hangStep{hangInTLS, hangInCommands} {
 		for outage := 2500 * time.Millisecond; outage <= 5*time.Second; outage += 1250 * time.Millisecond {
-			runInBubble(t, func(t *fixture) {
+			runOnFiveSimulatedNodes(t, func(t *fixture) {
 				address := movingAddress{hangsIn: step, isProxy: true}
 				lock := t.mustTryAcquire(t.lockerWithDefaults(t.clientsWith(address.install)[:1]), "a")
 				address.successorHandshake.Store(int64(700 * time.Millisecond))

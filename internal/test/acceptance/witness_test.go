@@ -71,8 +71,10 @@ func (t *serviceFixture) restartWithData(n *server) {
 
 func (t *serviceFixture) promote(n *server) { t.runCommand(n, "REPLICAOF", "NO", "ONE") }
 
-// Each case makes a copy of the data that has a valid epoch, and returns the step that puts the copy into service.
-// A lock is granted in between, which the copy lacks. Nobody else may get that lock while it is valid.
+// Each case makes a copy of the data that has a valid epoch, and returns the step that puts the copy into service. A
+// lock is granted in between, which the copy lacks. Nobody else may get that lock while it is valid.
+//
+// The witness guard detects a restart or failover from the encoding of a key, instead of from INFO.
 func TestWitnessNoticesLostData(t *testing.T) {
 	t.Parallel()
 	for name, makeCopy := range map[string]func(*serviceFixture) (useCopy func()){
@@ -128,7 +130,8 @@ func TestWitnessNoticesLostData(t *testing.T) {
 	}
 }
 
-// Replaying the append-only file also counts as a restart, and starts a quarantine.
+// Replaying the append-only file also counts as a restart, and starts a quarantine. The witness guard detects a restart
+// or failover from the encoding of a key, instead of from INFO.
 func TestWitnessNoticesARestartFromTheLog(t *testing.T) {
 	runOnManagedService(t, func(t *serviceFixture) {
 		locker := t.mustBootstrap(t.witnessLocker())
@@ -144,7 +147,7 @@ func TestWitnessNoticesARestartFromTheLog(t *testing.T) {
 }
 
 // Saving a snapshot and adding a replica lose no data, so they cause no quarantine. Handoffs work as on any other
-// server.
+// server. The witness guard detects a restart or failover from the encoding of a key, instead of from INFO.
 func TestWitnessKeepsTheVoteWhileNothingIsLost(t *testing.T) {
 	runOnManagedService(t, func(t *serviceFixture) {
 		// An ACL cannot name a renamed command, but the category @dangerous includes INFO.
@@ -165,7 +168,8 @@ func TestWitnessKeepsTheVoteWhileNothingIsLost(t *testing.T) {
 	})
 }
 
-// On Valkey 9.1 the encoding of a string depends on the length of its key.
+// On Valkey 9.1 the encoding of a string depends on the length of its key. The witness guard detects a restart or
+// failover from the encoding of a key, instead of from INFO. It must notice a reload even if that key's name is long.
 func TestWitnessInALongNamespace(t *testing.T) {
 	runOnManagedService(t, func(t *serviceFixture) {
 		locker := t.mustBootstrap(t.witnessLocker(redlock.WithNamespace(strings.Repeat("n", 150) + ":")))
@@ -175,6 +179,8 @@ func TestWitnessInALongNamespace(t *testing.T) {
 	}, redlocktest.Args("--enable-debug-command", "yes"))
 }
 
+// The simulated managed service forbids INFO in scripts, which the default restart guard needs. Open must fail and
+// suggest the witness guard, which works without INFO, instead of silently switching to it.
 func TestWitnessIsAnExplicitChoice(t *testing.T) {
 	runOnManagedService(t, func(t *serviceFixture) {
 		t.requireErrorMatches(errOf(redlock.Open(t.urls(), withLongNodeTimeout)),
@@ -183,7 +189,9 @@ func TestWitnessIsAnExplicitChoice(t *testing.T) {
 	})
 }
 
-// APPEND is replaced by a command that does not change the encoding, as might happen on a Redis-compatible server.
+// APPEND is replaced by a command that does not change the encoding, as might happen on a Redis-compatible server. The
+// witness guard detects a restart or failover from the encoding of a key, instead of from INFO. Open must therefore
+// fail.
 func TestWitnessIsRefusedWhereItWouldNoticeNothing(t *testing.T) {
 	runOnManagedService(t, func(t *serviceFixture) {
 		t.requireErrorMatches(errOf(redlock.Open(t.urls(), redlock.WithWitnessGuard(), withLongNodeTimeout)),

@@ -28,6 +28,8 @@ func (copyingHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.Pro
 	}
 }
 
+// The hook sends copies of the commands to servers that have no scripts cached. Locking must work, and a waiter must
+// acquire the lock within 1 ms of its release.
 func TestScriptsAreLoadedThroughAHookThatCopiesCommands(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		clients := newClients(t, newFleet(t))

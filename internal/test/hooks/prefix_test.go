@@ -33,6 +33,8 @@ func requireWaiterAcquiresWithin(t *testing.T, limit time.Duration, holder, wait
 	}
 }
 
+// A Locker whose go-redis hook prefixes every key shares its locks with a Locker that uses WithNamespace. Acquiring
+// within 1 ms of the release shows that the waiter was notified and did not poll.
 func TestPrefixOfAHookActsAsANamespace(t *testing.T) {
 	for name, guard := range map[string]redlock.Option{"defaults": nil, "best effort": redlock.WithBestEffort()} {
 		t.Run(name, func(t *testing.T) {
@@ -95,6 +97,8 @@ func TestLongLockBehindAPrefixSurvivesRollingRestarts(t *testing.T) {
 	}
 }
 
+// The Lockers are created while all nodes are down, and must still detect the hook's key prefix. Acquiring within 1 ms
+// of the release shows that the waiter was notified and did not poll.
 func TestPrefixIsFoundOnNodesThatWereDownAtFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fleet := newFleet(t)
@@ -109,6 +113,8 @@ func TestPrefixIsFoundOnNodesThatWereDownAtFirst(t *testing.T) {
 	})
 }
 
+// New rejects a hook that appends to every key, and suggests WithBestEffort. In that mode locks work, and the 300 ms
+// limit allows the waiter to poll.
 func TestHookThatAddsASuffixNeedsBestEffort(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		clients := newClients(t, newFleet(t), keyAffixHook("", ":prod"))
@@ -145,6 +151,8 @@ func TestWithoutHooksDoesNotSilentlyDropAPrefix(t *testing.T) {
 	})
 }
 
+// The hook prefixes the keys of single commands, but not of the pipelines that a Locker sends. The log must suggest
+// WithNamespace once, unless that option is already set.
 func TestPrefixThatPipelinesLackIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log logBuffer

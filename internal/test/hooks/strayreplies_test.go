@@ -97,6 +97,8 @@ func assertStrayReply(t *testing.T, what string, err error) {
 	}
 }
 
+// A hook replaces every later result of an operation with its first result. The second request must fail with
+// ErrStrayReply, which means that the reply belongs to a different request.
 func TestReplyToAnIdenticalEarlierRequestIsRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fleet := newBootstrappedFleet(t)
@@ -160,6 +162,7 @@ func TestOneStrayReplyIsReportedAndCostsNoVote(t *testing.T) {
 	})
 }
 
+// On each node, a hook replaces the second and third renewal results with the first. The lock must survive.
 func TestStrayRenewalsOnEveryNodeLoseNoLock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		clients := newClients(t, newBootstrappedFleet(t))
@@ -243,6 +246,8 @@ func TestRepairDoesNotVoteAfterAStrayNoScript(t *testing.T) {
 	})
 }
 
+// A hook replaces every later acquire result with the first. The node must not reconnect for each of these stray
+// replies, and other operations must work afterwards.
 func TestPersistentStrayRepliesCauseFewReconnects(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		clients := newClients(t, newBootstrappedFleet(t))
@@ -263,6 +268,8 @@ func TestPersistentStrayRepliesCauseFewReconnects(t *testing.T) {
 	})
 }
 
+// A hook replaces the first result of each pipeline, where INFO text is expected, with a number. The node must report
+// that the reply belongs to a different request.
 func TestNumberInPlaceOfInfoIsAStrayReply(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		clients := newClients(t, newBootstrappedFleet(t))

@@ -38,6 +38,8 @@ func noRoute(context.Context, string, string) (net.Conn, error) {
 	return nil, errors.New("no route without the tunnel")
 }
 
+// The server is reachable only through a dial hook, as with an SSH tunnel, and a ReadTimeout of -2 disables deadlines.
+// A lock with the default 10 s TTL must survive a 7 s stall.
 func TestLockSurvivesAStalledTunnel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := redlocktest.New(t, 1, redlocktest.Piped()).Node(0)
@@ -58,6 +60,8 @@ func TestLockSurvivesAStalledTunnel(t *testing.T) {
 	})
 }
 
+// The cluster is reachable only through a dial hook that NewClient adds, along with a hook that prefixes keys. The
+// Locker must use both, and so share its locks with a Locker that has the prefix as its namespace.
 func TestClusterVotersUseTheTunnelAndThePrefixOfNewClient(t *testing.T) {
 	cluster := redlocktest.NewCluster(t, 3)
 	options := cluster.Options()

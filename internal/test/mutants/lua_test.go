@@ -6,6 +6,7 @@ import (
 	"testing"
 )
 
+// Each expected entry has the position, the kind of mutation and the original line, separated by tabs.
 func TestLuaMutationsKeepTheSyntaxAndSpareComments(t *testing.T) {
 	// The first line cannot be dropped, because its statement continues on the next line.
 	const source = "f(${limit}, -- this and that\n  a + 0)\nif a < b then\n  g()\nend\n"
@@ -26,12 +27,14 @@ func TestLuaMutationsKeepTheSyntaxAndSpareComments(t *testing.T) {
 // The next two tests are inputs for TestOnlyATestOfBehaviourCatchesALuaMutation. The first fails on any change to a
 // script, and the second only if the call of g is dropped.
 
+// This test is input for TestOnlyATestOfBehaviourCatchesALuaMutation. It fails on any change to a script.
 func TestSampleThatComparesText(t *testing.T) {
 	if os.Getenv("REDLOCK_MUTANT_LUA") != "" {
 		t.Fail()
 	}
 }
 
+// This test is input for TestOnlyATestOfBehaviourCatchesALuaMutation. It fails only if the call to g is dropped.
 func TestSampleThatNeedsTheCall(t *testing.T) {
 	if os.Getenv("REDLOCK_MUTANT_LUA") == "x.lua:if false then g() end" {
 		t.Fail()

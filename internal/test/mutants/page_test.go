@@ -8,6 +8,7 @@ import (
 	"testing/fstest"
 )
 
+// Only the source files that a Markdown page links to are mutated. A plain mention does not count.
 func TestOnlyTheFilesOfAPageGetMutations(t *testing.T) {
 	t.Chdir(t.TempDir())
 	goFile := &fstest.MapFile{Data: []byte("package p\nvar _ = true\n")}

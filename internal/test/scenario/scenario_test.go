@@ -47,6 +47,12 @@ func (c *counter) assertSum(s *Step) {
 	}
 }
 
+// These are the values of the update parameter of runText.
+const (
+	compareResults = false
+	updateResults  = true
+)
+
 // runText runs a file of the counter language, and returns its text afterwards and all failures.
 func runText(text string, update bool) (after, failures string) {
 	f, err := parse("f.txt", text)
@@ -93,12 +99,14 @@ want <sum>
 
 func TestValidFile(t *testing.T) {
 	for _, text := range []string{validFile, strings.ReplaceAll(validFile, "\n", "\r\n")} {
-		if after, failures := runText(text, false); after != validFile || failures != "" {
+		if after, failures := runText(text, compareResults); after != validFile || failures != "" {
 			t.Errorf("failures %q, and the file became\n%s", failures, after)
 		}
 	}
 }
 
+// In a scenario file, "==" starts a scenario, ">" is an action with its recorded result indented below, "want" is an
+// assertion, and "each" declares variants. Here "add" increases a counter and "want" checks its sum.
 func TestInvalidFilesFailWithPosition(t *testing.T) {
 	for text, want := range map[string]string{
 		"":                                       "f.txt:1: the file has no scenario",
@@ -132,7 +140,7 @@ func TestInvalidFilesFailWithPosition(t *testing.T) {
 		"== a\n> add 0\nwant 0":                  "f.txt:2: add 0: the results differ",
 		"== a\nwant 1":                           "f.txt:2: 1: got 0",
 	} {
-		if _, failures := runText(text, false); !strings.Contains(failures, want) {
+		if _, failures := runText(text, compareResults); !strings.Contains(failures, want) {
 			t.Errorf("%q fails with %q, want %q", text, failures, want)
 		}
 	}
@@ -140,14 +148,15 @@ func TestInvalidFilesFailWithPosition(t *testing.T) {
 
 func TestUpdateRewritesResults(t *testing.T) {
 	stale := strings.NewReplacer("    sum 3\n", "", "sum 4", "sum 9", "[2, 5, - ", "[gone ").Replace(validFile)
-	if after, failures := runText(stale, true); after != validFile || failures != "" {
+	if after, failures := runText(stale, updateResults); after != validFile || failures != "" {
 		t.Errorf("failures %q, and the file became\n%s", failures, after)
 	}
 }
 
+// The scenario adds 1 to a counter but wants 2. Since that assertion fails, the wrong result "sum 2" is not rewritten.
 func TestUpdateKeepsAFailingScenario(t *testing.T) {
 	const text = "== a\n> add 1\n    sum 2\nwant 2\n"
-	if after, failures := runText(text, true); after != text || failures == "" {
+	if after, failures := runText(text, updateResults); after != text || failures == "" {
 		t.Errorf("failures %q, and the file became\n%s", failures, after)
 	}
 }
@@ -202,11 +211,11 @@ func TestDamagedFiles(t *testing.T) {
 			end := min(len(text), start+random.IntN(8))
 			text = text[:start] + pieces[random.IntN(len(pieces))] + text[end:]
 		}
-		updated, failures := runText(text, true)
+		updated, failures := runText(text, updateResults)
 		if failures != "" && !strings.HasPrefix(failures, "f.txt:") {
 			t.Fatalf("%q fails without a position: %s", text, failures)
 		}
-		if _, again := runText(updated, false); failures == "" && again != "" {
+		if _, again := runText(updated, compareResults); failures == "" && again != "" {
 			t.Fatalf("%q fails after an update: %s", text, again)
 		}
 	}

@@ -138,6 +138,7 @@ func importPathOf(typeExpr ast.Expr, file *ast.File) string {
 
 func isInternal(path string) bool { return slices.Contains(strings.Split(path, "/"), "internal") }
 
+// The source tree must follow the rules in rules_test.go, which mainly restrict what each package may import.
 func TestStructure(t *testing.T) {
 	for _, layer := range layers {
 		for _, pkg := range layer {
@@ -212,7 +213,8 @@ func TestRulesDetectViolations(t *testing.T) {
 	}
 }
 
-// A row in layers is not enough for a new internal package: it must also be in one of the halves.
+// A row in layers is not enough for a new internal package: it must also be in one of the halves. The halves are
+// internal/locker and internal/redis.
 func TestListedPackageOutsideBothHalvesIsRejected(t *testing.T) {
 	original := layers
 	t.Cleanup(func() { layers = original })

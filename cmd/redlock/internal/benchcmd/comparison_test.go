@@ -12,6 +12,8 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
+// Two fake locks take 10 ms and 40 ms per cycle. With 64 callers the slower lock reaches 64 / 40 ms = 1,600 cycles per
+// second, a quarter of the faster lock's rate.
 func TestComparisonInterleavesCandidatesAndComputesRatios(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var turns []lockKind
@@ -42,6 +44,7 @@ func TestComparisonInterleavesCandidatesAndComputesRatios(t *testing.T) {
 	})
 }
 
+// Rounds are combined by taking the median of each statistic, except for Max.
 func TestOneDisturbedRoundChangesOnlyTheMaximum(t *testing.T) {
 	got := combineRounds([]stats{
 		{PerSecond: 110, P50: 1, P99: 3, Max: 5},

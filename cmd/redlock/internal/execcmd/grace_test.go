@@ -71,6 +71,8 @@ func TestDefaultGraceShrinksOnlyDuringQuarantine(t *testing.T) {
 	}
 }
 
+// A job is killed at least min(TTL/50, MaxTTL/10) before its lock expires. The MaxTTL limits this margin because a
+// quarantined node renews a lock only for that long.
 func TestKillMarginFitsIntoAShortRenewal(t *testing.T) {
 	for _, c := range []struct{ ttl, maxTTL, want time.Duration }{
 		{ttl: 10 * time.Second, maxTTL: 10 * time.Second, want: 200 * time.Millisecond},
@@ -86,7 +88,8 @@ func TestKillMarginFitsIntoAShortRenewal(t *testing.T) {
 	}
 }
 
-// The calculations must not overflow with the largest allowed MaxTTL.
+// The calculations must not overflow with the largest allowed MaxTTL. The minimum grace period is 2/5 of the MaxTTL,
+// and the postponement of SIGTERM 4/5.
 func TestGraceWithTheLongestMaxTTL(t *testing.T) {
 	const year = 365 * 24 * time.Hour
 	rule := graceRule{maxTTL: 100 * year}

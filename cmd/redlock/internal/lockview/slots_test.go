@@ -45,6 +45,8 @@ func TestPermitBeyondTheReadableSlotsIsCounted(t *testing.T) {
 	}
 }
 
+// A semaphore's permit keys (slots) are read in chunks. Fewer allocations than chunks show that no commands were built
+// for the node that has already failed.
 func TestFailedNodesAreNotAskedForMoreSlots(t *testing.T) {
 	in := Inspector{Flags: &connect.Flags{Nodes: []string{"unix:///missing"}}}
 	fleet := in.Flags.FleetOf("a")

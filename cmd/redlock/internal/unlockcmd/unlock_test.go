@@ -17,6 +17,8 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
+// One of two nodes is unreachable. Unlocking the largest semaphore must give up early instead of sending a command for
+// each permit.
 func TestWithoutAQuorumNotEverySlotIsTried(t *testing.T) {
 	redlocktest.RequireServer(t)
 	fleet := redlocktest.New(t, 1, redlocktest.Processes())

@@ -155,6 +155,8 @@ func TestMutationReportsAFalseLoss(t *testing.T) {
 }
 
 // Each case changes one rule, and the search must find two holders. This shows that the rule is necessary.
+//
+// The package comment defines the list, notes, tombstones and barriers.
 func TestMutationsCauseTwoHolders(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	checkFleets(t, twoHolders, []fleetCase{
@@ -209,7 +211,9 @@ func TestMutationsLeaveOrphans(t *testing.T) {
 	})
 }
 
-// These cases end in a violation although every rule is followed. They record the known limitations of the design.
+// These cases end in a violation although every rule is followed. They record the known limitations of the design. An
+// orphan is a value that stays on the nodes after its release. A tombstone records a release, and a note the TTL of a
+// long lock.
 func TestKnownLimitations(t *testing.T) {
 	checkFleets(t, orphan, []fleetCase{
 		{"a missed release of an older client spreads", quick, config{clients: clients(lease), losses: allDataLost, releases: missOne}},
