@@ -115,8 +115,8 @@ func (t *fixture) mustUnlock(lock interface{ Unlock(context.Context) error }) {
 
 func errOf[T any](_ T, err error) error { return err }
 
-// requireErrorIsOnly fails the test unless err matches all of the kinds and none of the other sentinels listed below.
-// It ignores kinds that are not in that list.
+// requireErrorIsOnly fails the test unless err matches exactly the given kinds among the sentinels listed below. Any
+// other kind is ignored.
 func (t *fixture) requireErrorIsOnly(err error, kinds ...error) {
 	t.Helper()
 	for _, kind := range []error{

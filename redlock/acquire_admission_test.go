@@ -261,8 +261,8 @@ func (f *fleet) requireNoLockLost() {
 	}
 }
 
-// The node serves one request per millisecond, enough to renew 3,300 locks. An overloaded client has been acquiring and
-// keeping locks from 1,000 goroutines for the given time.
+// The node serves one request per millisecond, enough to renew 3,300 locks. newOverloadedClient returns after 1,000
+// goroutines have acquired and kept locks for the given time.
 func TestOverload(t *testing.T) {
 	t.Parallel()
 	modelNodes(1).subtest(t, "held locks survive, and new ones wait or are refused with the reason", func(f *client) {

@@ -154,8 +154,8 @@ func TestKeyPrefix(t *testing.T) {
 	})
 }
 
-// R1: no value is used twice, not even in the rounds of one Lock. After the Locker's ID, 160 bits take 27 base64
-// characters.
+// R1: no value is used twice, not even in the rounds of one Lock. A value has the Locker's ID and at least 27 base64
+// characters (160 bits).
 func TestEachAttemptHasItsOwnValue(t *testing.T) {
 	modelNodes(3).run(t, func(c *client) {
 		c.plantForeignLock(sec, node0, node1)

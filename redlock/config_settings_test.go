@@ -118,9 +118,9 @@ func TestGroupAcceptsOnlyItsOwnNamesAndProbeNames(t *testing.T) {
 	}
 }
 
-// The stall timeout is a third of the TTL or, with the restart guard, of a shorter minQuarantine, and at most 3 s. New
-// nodes get the default MaxTTL of 10 s if the TTL is shorter, or if it exceeds a minute without an explicit maxTTL or
-// best effort. Bootstrap uses an explicit maxTTL unchanged.
+// The stall timeout is the smallest of 3 s, a third of the TTL and (with the restart guard) a third of minQuarantine.
+// New nodes get the default MaxTTL of 10 s if the TTL is shorter, or if it exceeds a minute without an explicit maxTTL
+// or best effort. Bootstrap uses an explicit maxTTL unchanged.
 func TestSettingsThatFollowFromTheTTL(t *testing.T) {
 	t.Parallel()
 	const second, minute = time.Second, time.Minute

@@ -140,8 +140,8 @@ func TestForceUnlockSparesAnAcquireThatIsInFlight(t *testing.T) {
 	})
 }
 
-// ForceUnlock first reads the holders and then deletes them by value. The holder unlocks between these steps, which
-// would otherwise keep the lock taken for its MinHold.
+// ForceUnlock first reads the holders and then deletes them by value. The holder unlocks between these steps and leaves
+// a MinHold placeholder, which must be deleted too.
 func TestForceUnlockDeletesAMinHoldThatBeginsMeanwhile(t *testing.T) {
 	forEachValue(t, modelNodes(3), []bool{false, true}, func(c *client, downgradesFirst bool) {
 		holder := c.mustTryLockAndSleep(redlock.MinHold(time.Hour))

@@ -214,7 +214,8 @@ func TestGoroutineThatFollowsTheFirstAdviceWaitsForItsTurn(t *testing.T) {
 	})
 }
 
-// A self-deadlock error tells a nested call what to do, such as using Reentrant or unlocking first. That must work.
+// A self-deadlock error tells a nested call what to do, such as using Reentrant or unlocking first. Following the
+// advice must succeed.
 func TestNestedCallThatFollowsItsAdviceIsServed(t *testing.T) {
 	forEachCase(t, embeddedNodes(3), selfDeadlocks, func(c *client, row selfDeadlock) {
 		outer := c.mustAcquire(row.outer)

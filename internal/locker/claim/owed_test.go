@@ -46,10 +46,10 @@ func (f *fixture) startRepeatingOwed(ctx context.Context) <-chan error {
 }
 
 // A release is owed if a shutdown would have to repeat or report it. want lists the error of each node, with a dash for
-// none, and is empty if nothing is owed.
+// none, and is empty if nothing is owed. The reply S appears as "silent", and a missing reply as "timeout".
 //
-// Replies, one per node: G = granted, R = refused, S = timed out, D = down, P = permission denied, W = wrong password,
-// "." = no reply yet.
+// Replies, one per node: G = granted, R = refused, S = sent but failed, D = down, P = permission denied, W = wrong
+// password, "." = no reply yet.
 func TestReleaseIsOwedUntilAMajorityIsWithoutTheValue(t *testing.T) {
 	for title, row := range map[string]struct {
 		ttl                    time.Duration
@@ -83,7 +83,7 @@ func TestReleaseIsOwedUntilAMajorityIsWithoutTheValue(t *testing.T) {
 	})
 }
 
-// Replies, one per node: G = granted, S = timed out, "." = no reply yet.
+// Replies, one per node: G = granted, S = sent but failed, "." = no reply yet.
 func TestOwedReleaseIsCleared(t *testing.T) {
 	runWithNodes(t, "by late confirmations, which a later failure does not undo", 3, func(f *fixture) {
 		c := f.holdOnAllNodes(shortTTL)
@@ -113,7 +113,7 @@ func TestOwedReleaseIsCleared(t *testing.T) {
 	})
 }
 
-// Replies, one per node: G = granted, S = timed out, D = down, "." = no reply yet. Sent requests are listed as
+// Replies, one per node: G = granted, S = sent but failed, D = down, "." = no reply yet. Sent requests are listed as
 // "node 0 | node 1 | ...", with "-" for none.
 func TestRepeatReleasesRetriesOnlyFailedNodes(t *testing.T) {
 	runWithNodes(t, "it waits for their replies or for cancellation", 5, func(f *fixture) {
@@ -146,7 +146,7 @@ func TestRepeatReleasesRetriesOnlyFailedNodes(t *testing.T) {
 	})
 }
 
-// Replies: G = granted, S = timed out.
+// Replies: G = granted, S = sent but failed.
 func TestRepeatedReleaseKeepsOnlyTheRemainingMinHold(t *testing.T) {
 	for title, row := range map[string]struct {
 		after       time.Duration

@@ -158,8 +158,8 @@ func TestNoLayoutIsAskedForAfterCloseOrWithoutTheGuard(t *testing.T) {
 	require.Equal(t, "requests", f.requestCount, 0)
 }
 
-// KnownNotToVote(i, since) reuses the last answer of node i if it was requested after since. Only the second of the
-// four calls can do so.
+// KnownNotToVote(i, since) reuses the last answer of node i if that request is newer than the given time. Only the
+// second of the four calls gets a cached answer.
 func TestKnownNotToVoteCachesItsAnswerForEarlierLocks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newStubFleet(1)

@@ -117,8 +117,8 @@ func TestCatchUpDerivesSettleRequestFromOtherNodes(t *testing.T) {
 	}
 }
 
-// settles counts the Settle requests, which ask node 0 to vote again. The grace is an extra wait that applies if too
-// few other nodes vote, during which a refused Settle is retried.
+// settles counts the Settle requests, which ask node 0 to vote again. If too few other nodes vote, a refused Settle is
+// retried for an extra period (the grace).
 func TestCatchUpThatCannotSucceedEndsInTime(t *testing.T) {
 	refuseWithTooFewVoters := func(f *stubFleet) {
 		f.nodes[0].replyByOp[protocol.OpSettle] = refused

@@ -140,8 +140,8 @@ func TestLongRenewalsResumeAfterAShortOneHasSavedTheLock(t *testing.T) {
 	})
 }
 
-// A check asks whether the nodes still have a lock, without extending it. Only long locks, whose TTL exceeds the
-// quarantine, need one.
+// A check asks whether the nodes still have a lock, without extending its validity. Only long locks, whose TTL exceeds
+// the quarantine, need one.
 func TestCheckAsksForTheValidityThatIsLeft(t *testing.T) {
 	runWithLocker(t, "only long locks are checked", func(f *fixture) {
 		lock := f.mustLock("long", redlock.Lease(time.Hour))

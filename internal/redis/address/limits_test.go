@@ -124,8 +124,8 @@ func TestFleetRejectsGroupsThatExceedTheVoterLimit(t *testing.T) {
 	require.ErrorContains(t, err, "34 groups of 3 voters")
 }
 
-// The expected value lists the endpoint and non-default settings of the proxy URL. Credentials appear as {user
-// password}. Those under "asked" are sent only if the server demands authentication.
+// The expected value lists the endpoint and non-default settings of the proxy URL. Credentials appear as
+// {user password}. The credentials under "asked" are sent only if the server demands authentication.
 func TestURLOfProxyPreservesLockSettings(t *testing.T) {
 	for text, wantText := range map[string]string{
 		"redis://h":                                "p:1",

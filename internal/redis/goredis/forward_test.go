@@ -17,7 +17,7 @@ import (
 )
 
 // The hook retries after BUSY. Its retry is rejected if a later pipeline has been written in the meantime. Once a hook
-// is known to retry, Exchange stops calling onWritten, which would invite the next pipeline to overtake a retry.
+// is known to retry, Exchange stops calling onWritten, so that the next pipeline is not sent ahead of a retry.
 func TestHookRetriesOnlyWhileThatKeepsTheOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := newScriptedServer()

@@ -44,8 +44,8 @@ func TestShardOfAKeyIsUnknownUntilTheClusterHasAnswered(t *testing.T) {
 	})
 }
 
-// Load looks up the masters of several keys, because go-redis may reject a key whose master has failed. It gives up
-// after an error reply or if the cluster is unreachable. tries counts the reads of the hash slots.
+// Load looks up the masters of several keys, because newer versions of go-redis reject a key whose master has failed.
+// It gives up after an error reply or if the cluster is unreachable. tries counts the reads of the hash slots.
 func TestLoadTriesFurtherKeysOnlyIfThatMayHelp(t *testing.T) {
 	for failure, wantMoreTries := range map[error]bool{
 		serverError("NOAUTH log in"):   false,

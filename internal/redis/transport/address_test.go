@@ -123,8 +123,8 @@ func TestWhichPooledClientsVerifyTheServerOfEachBatch(t *testing.T) {
 	}
 }
 
-// The first handshake opens a second connection to detect a load balancer. It must bypass the pool, which the extended
-// fake client supports, because an idle connection would not reveal where the address routes now. The second Check
+// The first handshake opens a second connection to detect a load balancer. It must bypass the pool, because an idle
+// connection would not reveal where the address routes now. The extended fake client supports that. The second Check
 // finds the same server and opens no such connection.
 func TestSecondConnectionOfAHandshakeIsNew(t *testing.T) {
 	t.Parallel()

@@ -14,9 +14,9 @@ import (
 
 // These tests cover R9 on real masters and their replicas. See also testdata/failover.txt.
 
-// The witness guard is the restart guard for servers whose scripts cannot call INFO. With the witness guard, a master
-// behind Sentinel needs nonzero min-replicas-to-write and min-replicas-max-lag, which are the two numbers in each map
-// key. The failover lag, which extends the quarantine, is the latter plus 2 s.
+// The witness guard is the restart guard for servers whose scripts cannot call INFO. With this guard, a master behind
+// Sentinel needs nonzero min-replicas-to-write and min-replicas-max-lag, which are the two numbers in each map key. The
+// failover lag, which extends the quarantine, is the latter plus 2 s.
 func TestFailoverLag(t *testing.T) {
 	t.Parallel()
 	f := newRealFixture(t)

@@ -23,7 +23,7 @@ func (f *fakeFixture) fillPendingReleases() {
 }
 
 // The ledger of releases to retry is full, so a failed release is reported as abandoned unless its TTL exceeds a
-// minute. "owing" means that the ledger is not empty.
+// minute. "owing" means that a release is pending or an acquire is unconfirmed.
 func TestFullLedgerAbandonsReleaseUnlessLockIsLong(t *testing.T) {
 	t.Parallel()
 	runWithFakes(t, "", func(f *fakeFixture) {

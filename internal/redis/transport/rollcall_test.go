@@ -95,9 +95,9 @@ func TestPeriodicCheckRetriesFailedRollCall(t *testing.T) {
 	}
 }
 
-// A roll call queries all cluster members so that a hash slot's quarantine need not include the failover lag. None
-// begins if the client cannot query the members, the server reports RollCallOff, the restart guard is off, or the node
-// is not a hash slot.
+// A roll call queries all cluster members so that a hash slot's quarantine need not include the failover lag. No roll
+// call begins if the client cannot query the members, the server reports RollCallOff, the restart guard is off, or the
+// node is not a hash slot.
 func TestFullLagIsExpectedWithoutRollCall(t *testing.T) {
 	t.Parallel()
 	for settings, state := range map[string]wire.RollCallState{

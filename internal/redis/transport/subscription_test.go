@@ -55,8 +55,8 @@ func TestUserWithoutChannelPermissionsDoesNotSubscribe(t *testing.T) {
 	})
 }
 
-// The echo is a test message that a node publishes to verify its new subscription. The same message is published before
-// and after the echo, and only the second copy is delivered. Malformed text is ignored.
+// The echo is a test message that a node publishes to verify its new subscription. Another message is published both
+// before and after the echo, and only the second copy is delivered. Malformed text is ignored.
 func TestMessagesCountOnlyAfterTheEcho(t *testing.T) {
 	t.Parallel()
 	runWithFakes(t, "peer client=slot", func(f *fakeFixture) {

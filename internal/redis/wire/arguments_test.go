@@ -186,7 +186,8 @@ func TestExtendManyParsesAsIndividualRenewals(t *testing.T) {
 }
 
 // AskVote builds a read-only script that reports whether a node would vote. The expected words are the key count, epoch
-// key, N, eviction state, namespace and an empty last argument. The witness guard detects restarts without INFO.
+// key, N, eviction state, namespace and an empty last argument. The script must include the witness check, which
+// detects restarts without INFO, only if the client uses it.
 func TestAskVoteUsesTheGuardOfTheClient(t *testing.T) {
 	t.Parallel()
 	for _, witness := range []bool{false, true} {

@@ -73,8 +73,8 @@ func TestFollowRecordIsNotWrittenForEachRequest(t *testing.T) {
 	require.Equal(t, "the next lock writes", nextRequestChangesRecord(), false)
 }
 
-// The lock attempt starts the new master's quarantine. It lasts for the MaxTTL (lockTTL here) plus the time for which
-// the old master may still vote.
+// The lock attempt starts the new master's quarantine, which lasts for the MaxTTL (lockTTL here) plus the time for
+// which the old master may still vote.
 func TestAskVoteReportsANewQuarantineWhileTheReplicaSyncs(t *testing.T) {
 	t.Parallel()
 	successor := newVotingMaster(t, newScriptServer(t), unpatched, "a", "b").promoteReplica()

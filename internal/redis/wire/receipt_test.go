@@ -86,7 +86,7 @@ func TestUsualGrantHasTheProposedTokenOnlyWithFencing(t *testing.T) {
 }
 
 // usualGrant stands for a script's short reply that a whole batch succeeded. A repair is a renewal that restores a
-// missing key. A repair that is sent again may find the value that its first copy has set (R12).
+// missing key. If it is sent again, it may find the value that its first copy has set (R12).
 func TestUsualGrantMayResultFromARepeatedRepair(t *testing.T) {
 	t.Parallel()
 	grant := Result{Value: usualGrant{}}

@@ -344,8 +344,8 @@ func TestClusterWithGroups(tt *testing.T) {
 	require.Eventually(t, clusterTimeout, "all groups vote", func() bool { return three.Ready(t.ctx()) == nil })
 }
 
-// The witness guard works for a hash slot behind the proxy of a managed service that forbids INFO in scripts. The
-// witness guard detects a restart or failover from the encoding of a key, instead of from INFO.
+// The witness guard works for a hash slot behind the proxy of a managed service that forbids INFO in scripts. It
+// detects a restart or failover from the encoding of a key instead.
 func TestClusterSlotWithTheWitnessGuard(tt *testing.T) {
 	tt.Parallel()
 	t := &clusterFixture{fixture: startServers(tt, 1, redlocktest.Args(serviceproxy.ServerArgs()...),

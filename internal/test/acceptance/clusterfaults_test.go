@@ -76,9 +76,9 @@ func TestClusterVoterFollowsItsHashSlot(tt *testing.T) {
 // prevents two holders, so no roll call may end it. The cases with twoHolders are negative controls that disable one
 // safeguard.
 //
-// The lag is extra quarantine time during which a replaced master may still grant locks. A roll call removes the lag
-// once all other cluster members confirm that they do not own the hash slot. Servers 0 to 2 are masters, and 3 to 5
-// their replicas.
+// The lag is extra quarantine time during which a replaced master may still grant locks. A roll call ends the lag
+// early, once all other cluster members confirm that they do not own the hash slot. Servers 0 to 2 are masters, and 3
+// to 5 their replicas.
 func TestClusterLagOutlastsADeposedMaster(tt *testing.T) {
 	slowtest.SkipUnlessEnabled(tt)
 	tt.Parallel()

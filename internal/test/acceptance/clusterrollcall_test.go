@@ -40,8 +40,8 @@ var endlessLagOptions = redlock.ClusterOptions{ClusterNodeTimeout: time.Hour}
 // All three masters fail over, and a held lock survives. The lag is over an hour, so the new masters vote only after a
 // roll call.
 //
-// The lag is extra quarantine time during which a replaced master may still grant locks. A roll call removes the lag
-// once all other cluster members confirm that they do not own the hash slot.
+// The lag is extra quarantine time during which a replaced master may still grant locks. A roll call ends the lag
+// early, once all other cluster members confirm that they do not own the hash slot.
 func TestClusterRollCallKeepsLocksThroughFailovers(tt *testing.T) {
 	slowtest.SkipUnlessEnabled(tt)
 	const ttl = 6 * time.Second
@@ -61,9 +61,9 @@ func TestClusterRollCallKeepsLocksThroughFailovers(tt *testing.T) {
 
 // Each kind of Locker completes a roll call on its own new fleet. TestClusterWithTLS adds TLS and host names.
 //
-// The lag is extra quarantine time during which a replaced master may still grant locks. A roll call removes the lag
-// once all other cluster members confirm that they do not own the hash slot. Here the lag is over an hour, so Ready
-// succeeds only after a roll call.
+// The lag is extra quarantine time during which a replaced master may still grant locks. A roll call ends the lag
+// early, once all other cluster members confirm that they do not own the hash slot. Here the lag is over an hour, so
+// Ready succeeds only after a roll call.
 func TestClusterRollCallOfEveryLocker(tt *testing.T) {
 	t := newClusterFixture(tt, 3, redlocktest.ClusterReplicas(1))
 	g, err := groups.Open([]string{t.cluster.URL() + endlessLag + "&groups=2&namespace=groups:"}, testOptions(briefTTL)...)
@@ -97,8 +97,8 @@ func TestClusterRollCallWithTheWitnessGuard(tt *testing.T) {
 // The docs give an ACL pattern that disables roll calls by excluding the owner record. With it, the full lag applies,
 // and locks work without ACL denials.
 //
-// The lag is extra quarantine time during which a replaced master may still grant locks. A roll call removes the lag
-// once all other cluster members confirm that they do not own the hash slot. Here the lag is about 1h30m.
+// The lag is extra quarantine time during which a replaced master may still grant locks. A roll call ends the lag
+// early, once all other cluster members confirm that they do not own the hash slot. Here the lag is about 1h30m.
 func TestClusterKeepsTheLagWithoutTheOwnerRecord(tt *testing.T) {
 	t := newClusterFixture(tt, 3)
 	docs, err := os.ReadFile("../../../docs/internals/servers.md")
@@ -146,8 +146,8 @@ func TestClusterRollCallSendsNoPasswordToAnOldAddress(tt *testing.T) {
 
 // This test sends the steps of a roll call directly, to a voter whose Locker performs no roll calls.
 //
-// The lag is extra quarantine time during which a replaced master may still grant locks. A roll call removes the lag
-// once all other cluster members confirm that they do not own the hash slot.
+// The lag is extra quarantine time during which a replaced master may still grant locks. A roll call ends the lag
+// early, once all other cluster members confirm that they do not own the hash slot.
 func TestClusterRollCallScript(tt *testing.T) {
 	t := newClusterFixture(tt, 3)
 	master := t.servers[0]

@@ -35,7 +35,8 @@ func (t *fixture) requireAddressesWork(scheme string, nodes []*server, addrs []s
 		redlock.ErrDuplicateNode)
 }
 
-// Locks work through these addresses, errors name them, and a server also listed under its IPv4 address is rejected.
+// Locks must work through this kind of address, and errors must show it. Listing the same server again under its IPv4
+// address must fail.
 func TestIPv6(t *testing.T) {
 	if listener, err := net.Listen("tcp", "[::1]:0"); err == nil {
 		_ = listener.Close()
@@ -52,7 +53,8 @@ func TestIPv6(t *testing.T) {
 	})
 }
 
-// Locks work through these addresses, errors name them, and a server also listed under its IPv4 address is rejected.
+// Locks must work through this kind of address, and errors must show it. Listing the same server again under its IPv4
+// address must fail.
 func TestUnixSocket(tt *testing.T) {
 	tt.Parallel()
 	t := &fixture{T: tt}

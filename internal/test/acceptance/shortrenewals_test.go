@@ -208,8 +208,8 @@ func TestExtendKeepsALongLeaseAliveInQuarantine(t *testing.T) {
 	})
 }
 
-// Thousands of locks may be retrying, so short renewals must slow down as the others do. A short renewal extends a lock
-// with a longer TTL by only the MaxTTL.
+// Thousands of locks may be retrying, so short renewals must slow down as the others do. A short renewal requests only
+// the MaxTTL instead of the lock's longer TTL.
 func TestShortRenewalsBackOffWhileTheNodesAreDown(t *testing.T) {
 	t.Parallel()
 	runOnFiveSimulatedNodes(t, func(t *fixture) {

@@ -168,8 +168,9 @@ func TestWitnessKeepsTheVoteWhileNothingIsLost(t *testing.T) {
 	})
 }
 
-// On Valkey 9.1 the encoding of a string depends on the length of its key. The witness guard detects a restart or
-// failover from the encoding of a key, instead of from INFO. It must notice a reload even if that key's name is long.
+// The witness guard detects a restart or failover from the encoding of a key, instead of from INFO. On Valkey 9.1 the
+// encoding of a string depends on the length of its key. The guard must notice a reload even if that key's name is
+// long.
 func TestWitnessInALongNamespace(t *testing.T) {
 	runOnManagedService(t, func(t *serviceFixture) {
 		locker := t.mustBootstrap(t.witnessLocker(redlock.WithNamespace(strings.Repeat("n", 150) + ":")))
@@ -189,9 +190,9 @@ func TestWitnessIsAnExplicitChoice(t *testing.T) {
 	})
 }
 
-// APPEND is replaced by a command that does not change the encoding, as might happen on a Redis-compatible server. The
-// witness guard detects a restart or failover from the encoding of a key, instead of from INFO. Open must therefore
-// fail.
+// The witness guard detects a restart or failover from the encoding of a key, instead of from INFO. Here APPEND is
+// replaced by a command that does not change the encoding, as might happen on a Redis-compatible server. Open must
+// therefore fail.
 func TestWitnessIsRefusedWhereItWouldNoticeNothing(t *testing.T) {
 	runOnManagedService(t, func(t *serviceFixture) {
 		t.requireErrorMatches(errOf(redlock.Open(t.urls(), redlock.WithWitnessGuard(), withLongNodeTimeout)),

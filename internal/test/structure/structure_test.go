@@ -213,8 +213,8 @@ func TestRulesDetectViolations(t *testing.T) {
 	}
 }
 
-// A row in layers is not enough for a new internal package: it must also be in one of the halves. The halves are
-// internal/locker and internal/redis.
+// A row in layers is not enough for a new internal package: it must also be in one of the two halves, internal/locker
+// or internal/redis.
 func TestListedPackageOutsideBothHalvesIsRejected(t *testing.T) {
 	original := layers
 	t.Cleanup(func() { layers = original })

@@ -107,7 +107,7 @@ func TestProbeDelayDoublesUpToTheMaximum(t *testing.T) {
 	}
 }
 
-// Afterwards the normal backoff applies, which two failed probes have doubled twice.
+// Once the urgency expires, the normal backoff applies. Each of the two failed probes has doubled it.
 func TestUrgentProbesKeepAFixedRateUntilTheUrgencyExpires(t *testing.T) {
 	b := openBreaker(syscall.ECONNREFUSED)
 	b.RecordFailedProbe(start, start.Add(time.Millisecond))

@@ -42,8 +42,8 @@ func TestRequestsOfPeriodicCheck(t *testing.T) {
 	}
 }
 
-// Bootstrap refuses a quarantined server, so a check must leave an empty server alone until locks are requested.
-// ExpectEpoch is the flag that quarantines an empty server.
+// Bootstrap refuses a quarantined server, so a check must leave an empty server alone until locks are requested. With
+// ExpectEpoch, the check treats an empty server as having lost its data rather than as new.
 func TestCheckExpectsEpochOnlyAfterUseForLocks(t *testing.T) {
 	for _, used := range []bool{false, true} {
 		runInBubble(t, fmt.Sprint("used=", used), func(t *testing.T) {
