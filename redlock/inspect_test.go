@@ -33,6 +33,8 @@ func (f *fleet) putReaders(node, first, last int) {
 }
 
 // A node lists only the readers that expire first, so two nodes with the same readers may list none in common.
+// Readers expire in the given order, so {1000, 1} reverses {1, 1000}. A truncated list counts as a vote for every
+// reader that any node lists.
 func TestInspectWithManyReaders(t *testing.T) {
 	const most = protocol.MaxListedReaders
 	type row struct {

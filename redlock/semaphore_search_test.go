@@ -105,6 +105,8 @@ func TestConcurrentCallsAllSucceedWithEnoughPermits(t *testing.T) {
 }
 
 // The listings show free slots, but a new competitor has always just taken the one that the call picks.
+// The first search makes four rounds. Up to permits-1 retries follow, unless waiters need the slots (Reply.First is
+// false) or half of MinHold has passed.
 func TestTryAcquireRetriesLostRacesUpToALimit(t *testing.T) {
 	const permits = 10
 	type row struct {

@@ -98,6 +98,8 @@ func TestIdleWaiterPollsAtEveryHeartbeatAndKeepsTheSubscriptions(t *testing.T) {
 	})
 }
 
+// Nodes 0 and 1 hand the lock off to a call that never collects it. Each requireRequests call checks and consumes node
+// 0's new requests.
 func TestKeyThatACallHasNotPickedUpIsReleased(t *testing.T) {
 	endings := map[string]func(*fixture, *waiting.Call){
 		"Depart": (*fixture).Depart,

@@ -150,6 +150,8 @@ func TestLocatorPrefersAnErrorThatCanBeCorrected(t *testing.T) {
 	})
 }
 
+// The origin is the server that announced the address. It supplies a missing host or zero port. A remote origin also
+// replaces a loopback host. If either address is not host:port, nothing changes.
 func TestCompleteAddr(t *testing.T) {
 	for _, c := range []struct{ announced, origin, want string }{
 		{"10.0.0.1:1", "seed:2", "10.0.0.1:1"},

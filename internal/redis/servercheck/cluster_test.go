@@ -24,6 +24,7 @@ func masterView(ownSlots string, pongs ...int) servercheck.ClusterView {
 
 // Each map key lists the master's hash slots in CLUSTER NODES notation: [7->-b] is migrating, and [7-<-b] is being
 // imported.
+// The zeros are the pong times of two additional masters, because HasSiblings requires three masters.
 func TestCheckSlot(t *testing.T) {
 	for slots, want := range map[string]error{
 		"7":            nil,

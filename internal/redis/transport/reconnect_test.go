@@ -88,6 +88,8 @@ func TestRequestsFailWithErrorOfLastProbe(t *testing.T) {
 	}
 }
 
+// The node timeout is 100 ms. An unanswered batch is resent on a new connection after three quarters of the stall
+// timeout (1.5 s). The circuit opens 2 s later, at 3.5 s. The long sleep starts at 300 ms.
 func TestOneFailedBatchOpensTheCircuitOnlyAfterTheStallTimeout(t *testing.T) {
 	t.Parallel()
 	runWithFakes(t, "stall=2s", func(f *fakeFixture) {

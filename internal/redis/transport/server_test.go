@@ -66,6 +66,7 @@ func TestServerInProtectedMode(t *testing.T) {
 
 // Redis reads a TLS ClientHello as an unterminated line and waits for more. That looks like an unresponsive node, so
 // the timeout error must mention TLS, exactly once.
+// The question mark makes "unsent" optional, because later attempts find the circuit open.
 func TestTLSToAPlainPort(t *testing.T) {
 	t.Parallel()
 	f := newRealFixture(t).newNode("timeout=200ms", withTLS)

@@ -44,9 +44,9 @@ func connectUnreported(ctx context.Context, hostIsDown bool) error {
 // slowHandshakes simulates a TLS server with little CPU. It processes one handshake at a time, including those that
 // their clients have abandoned.
 type slowHandshakes struct {
-	// usesNetDialer is false for clients whose Dialer does not report its TCP connections.
-	usesNetDialer bool
-	begun         atomic.Int64
+	// reportsTCPConnect is false for clients whose Dialer does not report its TCP connections.
+	reportsTCPConnect bool
+	begun             atomic.Int64
 	// busyUntil holds the time at which the server will be free.
 	busyUntil chan time.Time
 }
@@ -56,7 +56,7 @@ func (s *slowHandshakes) install(o *redis.Options) {
 	dial := o.Dialer
 	o.TLSConfig = new(tls.Config)
 	o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
-		if s.usesNetDialer && connectTCP(ctx, "192.0.2.1:6379", false) != nil {
+		if s.reportsTCPConnect && connectTCP(ctx, "192.0.2.1:6379", false) != nil {
 			return nil, ctx.Err()
 		}
 		s.begun.Add(1)
@@ -77,16 +77,16 @@ func TestStallCostsEachClientOneHandshakeAtMost(t *testing.T) {
 	t.Parallel()
 	const clients = 40
 	for _, row := range []struct {
-		length         time.Duration
-		usesNetDialer  bool
-		wantHandshakes int64
+		length            time.Duration
+		reportsTCPConnect bool
+		wantHandshakes    int64
 	}{
-		{length: 2 * time.Second, usesNetDialer: true, wantHandshakes: 0},
-		{length: 5 * time.Second, usesNetDialer: true, wantHandshakes: clients},
-		{length: 5 * time.Second, usesNetDialer: false, wantHandshakes: clients},
+		{length: 2 * time.Second, reportsTCPConnect: true, wantHandshakes: 0},
+		{length: 5 * time.Second, reportsTCPConnect: true, wantHandshakes: clients},
+		{length: 5 * time.Second, reportsTCPConnect: false, wantHandshakes: clients},
 	} {
 		runOnFiveSimulatedNodes(t, func(t *fixture) {
-			server := slowHandshakes{usesNetDialer: row.usesNetDialer, busyUntil: make(chan time.Time, 1)}
+			server := slowHandshakes{reportsTCPConnect: row.reportsTCPConnect, busyUntil: make(chan time.Time, 1)}
 			server.busyUntil <- time.Now()
 			var lockers []*redlock.Locker
 			for range clients {
@@ -115,7 +115,7 @@ func TestExpiringLocksCostFewHandshakes(t *testing.T) {
 	const clients = 40
 	const length = 11 * time.Second
 	runOnFiveSimulatedNodes(t, func(t *fixture) {
-		server := slowHandshakes{usesNetDialer: true, busyUntil: make(chan time.Time, 1)}
+		server := slowHandshakes{reportsTCPConnect: true, busyUntil: make(chan time.Time, 1)}
 		server.busyUntil <- time.Now()
 		var lockers []*redlock.Locker
 		for range clients {
