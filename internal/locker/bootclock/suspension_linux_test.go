@@ -38,6 +38,7 @@ func TestSchedulingDelayIsNotASuspension(t *testing.T) {
 }
 
 // Repeated readings of the real clocks give the same result.
+// System caches its measurement, so the calls normally return the same value without measuring again.
 func TestSuspendedIsSteady(t *testing.T) {
 	first := System(time.Now())
 	for range 1000 {

@@ -43,6 +43,7 @@ func mustSimulate(t *testing.T, actions string, wants ...string) *world {
 
 // A queue has collapsed when it wastes turn after turn. Here b1 to b8 are cancelled during their rounds, all at the
 // same age. b9 has nearly reached that age, so the younger b10 goes first.
+// "x" is a lock, and "p/1" a semaphore with one permit. "no" asserts that an event never occurred.
 func TestCollapsedQueueSkipsAFairCallThatIsAboutToBeCancelled(t *testing.T) {
 	for _, topic := range []string{"x", "p/1"} {
 		mustSimulate(t, collapseScript(topic)+", 10ms", "b8 has its turn", "no b9 has its turn", "acquired b10")

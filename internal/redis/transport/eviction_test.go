@@ -83,6 +83,7 @@ func TestServerWithoutEvictionCounter(t *testing.T) {
 }
 
 // A client of a Cluster cannot know the policy of each master, so the scripts read it.
+// "evict" removes k. The restart guard is off, so the node votes as soon as the policy is noeviction.
 func TestEvictionInACluster(t *testing.T) {
 	t.Parallel()
 	master := newRealFixture(t, testnode.Args("--cluster-enabled", "yes"))

@@ -66,6 +66,8 @@ func TestQueuedWriterBlocksOnlyLaterReaders(t *testing.T) {
 
 // A poll may carry more queue entries than Lua can pass to one Redis command. Each entry has the form value@ticket. The
 // first poll adds the entries, and the second removes them.
+// The queue stores two members per entry (ticket and expiry), plus one for Locker B. "free=0" means that slot 0 is
+// free.
 func TestPollWithManyQueueEntries(t *testing.T) {
 	t.Parallel()
 	runSimulatedAndReal(t, func(f *nodeFixture) {

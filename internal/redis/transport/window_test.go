@@ -134,6 +134,7 @@ func TestUnlockWaitsForItsWriteWhileAnsweredBatchesAreDelivered(t *testing.T) {
 	})
 }
 
+// "&" sends without waiting. The count includes all transport and go-redis goroutines; only idle workers may remain.
 func TestFewWorkersStayAfterABurst(t *testing.T) {
 	runSimulated(t, func(f *nodeFixture) {
 		f = f.newNodeWith40msRoundTrip("")

@@ -91,6 +91,7 @@ func (f queueFixture) permitHandoff(key string, slots int, value, successor stri
 }
 
 // The fast path for a permit handoff is only an optimisation, so the script must have the same effects without it.
+// "#10" is the permit count, and "#010" a noncanonical spelling. Locker D is not subscribed. Slot 10 is out of range.
 func TestFastPathOfPermits(t *testing.T) {
 	t.Parallel()
 	f := newQueueFixture(t)

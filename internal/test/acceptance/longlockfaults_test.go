@@ -66,6 +66,7 @@ func TestLeaseOnABareMajoritySurvivesARollingRestart(t *testing.T) {
 	})
 }
 
+// raiseFloor changes each node's epoch, as a quarantine would. The new epoch makes the holder check its lease.
 func TestHolderLearnsOfALossWhoseQuarantineItHasMissed(t *testing.T) {
 	t.Parallel()
 	runOnThreeNodes(t, "Lease", lowMaxTTL, func(t *fixture) {

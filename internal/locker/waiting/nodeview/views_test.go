@@ -119,6 +119,7 @@ func TestKeepNewerOffers(t *testing.T) {
 	}
 }
 
+// MarkTaken must also clear the recorded release of slot 0, which would otherwise keep MayHaveFreeSlot true.
 func TestMarkTaken(t *testing.T) {
 	tests := []struct {
 		name          string

@@ -279,6 +279,8 @@ func TestCloseLeavesNoEntryBehind(t *testing.T) {
 	})
 }
 
+// All three nodes lack both Poll and Enter, the older queueing operation, so the waiter retries until the lease
+// expires.
 func TestWithoutEnterWaitersRetry(t *testing.T) {
 	runWithNodesLackingPoll(t, []int{3}, func(f *fleet) {
 		f.lacksEnter = true
