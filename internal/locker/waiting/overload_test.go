@@ -151,3 +151,16 @@ func TestCollapsedQueueKeepsExpectingCancellations(t *testing.T) {
 		t.Errorf("a new call is expected to be cancelled at the age of %v", age)
 	}
 }
+
+// b1 is cancelled during its turn, at the age of 53 ms. b2 is equally old when it joins the queue, so the agent expects
+// it to be cancelled too and does not store its entry. b2 keeps waiting, and must still acquire the free lock promptly.
+func TestCallThatArrivesWhenItsCancellationIsExpectedIsServed(t *testing.T) {
+	for _, request := range []string{"x", "x shared", "p/1", "x+y"} {
+		t.Run(request, func(t *testing.T) {
+			// Between the two calls, only the unanswered poll to the partitioned node 3 keeps the agent alive.
+			cancelFirst := fmt.Sprintf("b cut 3, b1 waits %s ago=50ms, 3ms, b1 quits", request)
+			addSecond := fmt.Sprintf("5ms, b2 waits %s ago=53ms, 5s", request)
+			mustSimulate(t, cancelFirst+", "+addSecond, "b1 has its turn", "b2 acquires by=50ms")
+		})
+	}
+}

@@ -12,6 +12,16 @@ func (l *locker) auditClock() {
 	}
 }
 
+// auditPollSchedule checks that every agent with a waiting call has a poll scheduled or in progress. Without one, the
+// call could wait forever for a free lock.
+func (l *locker) auditPollSchedule() {
+	for topic, a := range l.machine.agents {
+		if a.callCount > 0 && a.pollState == pollIdle && !a.pollTimer.IsSet() {
+			l.w.fail("%s has a call waiting for %s, but has scheduled no poll", l.name, topic.Key)
+		}
+	}
+}
+
 // audit checks an agent that has just started a poll. Runs without a log skip it, because there are millions of their
 // polls.
 func (a *agent) audit(w *world) {

@@ -64,6 +64,7 @@ func lockerID(name string) string {
 func (l *locker) applyEffects() {
 	w := l.w
 	l.auditClock()
+	l.auditPollSchedule()
 	effects := l.machine.TakeEffects()
 	for _, wakeup := range effects.Wakeups {
 		wakeup.Call.Owner.(*caller).deliver(wakeup)
