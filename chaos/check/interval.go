@@ -76,3 +76,8 @@ func contains(list []interval, window interval) bool {
 func endingAfter(list []interval, at time.Duration) []interval {
 	return list[sort.Search(len(list), func(i int) bool { return list[i].to > at }):]
 }
+
+// intersection returns the times that are in both a and b. The intervals may overlap and be in any order.
+func intersection(a, b []interval) []interval {
+	return covered(append(covered(a, 1), covered(b, 1)...), 2)
+}

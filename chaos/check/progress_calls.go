@@ -156,7 +156,7 @@ type boundsChecker struct {
 func (cc *callChecker) withBounds(calls map[string][]*call, b bounds, applies func(client int) []interval) *boundsChecker {
 	bc := &boundsChecker{callChecker: cc, bounds: b, applies: applies, indexes: make(map[string]*callIndex)}
 	for name, list := range calls {
-		bc.indexes[name] = newCallIndex(list, b, cc.health)
+		bc.indexes[name] = newCallIndex(list, bc.rejoinsDuringHandoffs(name, calls), b, cc.health)
 	}
 	return bc
 }

@@ -39,8 +39,8 @@ type callIndex struct {
 // A waiter for a permit that gives up also counts as use, since the nodes may just have chosen it. A waiter for a lock
 // that gives up does not count, because a stream of such waiters would hide that the lock is free. Fair calls for
 // permits are served one or two at a time, so no permit is spare during the turn of such a call.
-func newCallIndex(calls []*call, b bounds, h health) *callIndex {
-	index := &callIndex{calls: calls, splits: splits(calls, b), order: newGrantOrder(calls)}
+func newCallIndex(calls []*call, rejoins []interval, b bounds, h health) *callIndex {
+	index := &callIndex{calls: calls, splits: splits(calls, rejoins, b), order: newGrantOrder(calls)}
 	permits := 1
 	var used, present, writers, fairTurns []interval
 	for _, c := range calls {
@@ -103,9 +103,11 @@ func (index *callIndex) writerAt(at time.Duration) *call {
 
 // splits returns the times at which the nodes may have given a name or a permit to different callers. A split needs no
 // fault, only two requests that reach the nodes in different orders. A release can race with a waiter that enters or
-// leaves the queues. For permits, any two releases or first rounds can race as well.
-func splits(calls []*call, b bounds) []interval {
-	var releases, moves, forPermits []interval
+// leaves the queues, including a set that returns to them at one of the times in rejoins. For permits, any two releases
+// or first rounds can race as well.
+func splits(calls []*call, rejoins []interval, b bounds) []interval {
+	var releases, forPermits []interval
+	moves := slices.Clone(rejoins)
 	for _, c := range calls {
 		release := interval{c.End, c.Freed}
 		releases = append(releases, release)
@@ -121,7 +123,7 @@ func splits(calls []*call, b bounds) []interval {
 			forPermits = append(forPermits, release, interval{c.Call, min(c.Call+b.round, c.served)})
 		}
 	}
-	races := covered(append(covered(releases, 1), covered(moves, 1)...), 2)
+	races := intersection(releases, moves)
 	races = append(races, covered(forPermits, 2)...)
 	cost := b.lockSplit
 	if len(forPermits) > 0 {

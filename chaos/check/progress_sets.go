@@ -26,6 +26,61 @@ func (cc *callChecker) namesOf(c *call) []string {
 	})
 }
 
+// rejoinsDuringHandoffs returns the times at which a set may rejoin the queue of a lock ahead of the waiter to which the
+// lock is being handed off. The nodes then disagree about which waiter is first.
+//
+// A set that has given way rejoins when another of its locks is released (R14). It gives way at free locks, so only a
+// hold that was granted during its wait counts.
+func (bc *boundsChecker) rejoinsDuringHandoffs(name string, calls map[string][]*call) (rejoins []interval) {
+	if bc.lockSplit == 0 {
+		return nil
+	}
+	for _, set := range calls[name] {
+		if set.Set == 0 || !set.waits() || set.Mode == history.Permit {
+			continue
+		}
+		var releases, laterWaits, turns []interval
+		for _, c := range bc.overlappingCalls(set, calls[name]) {
+			if c.Kind == history.Hold && c.Mode == history.Exclusive && c.served > set.Call {
+				releases = append(releases, interval{c.End, c.Freed})
+			}
+			acceptsHandoff := c.waits() && c.Set == 0 && c.Mode == history.Exclusive
+			if acceptsHandoff && c.Call > set.Call {
+				laterWaits = append(laterWaits, interval{c.Call, min(c.served, set.served)})
+			}
+		}
+		handoffs := intersection(releases, laterWaits)
+		if len(handoffs) == 0 {
+			continue
+		}
+		for _, other := range bc.namesOf(set) {
+			if other == name {
+				continue
+			}
+			for _, c := range bc.overlappingCalls(set, calls[other]) {
+				if c.Kind == history.Hold {
+					turns = append(turns, interval{c.End, c.Freed + bc.round})
+				}
+			}
+		}
+		rejoins = append(rejoins, intersection(handoffs, turns)...)
+	}
+	return rejoins
+}
+
+// overlappingCalls returns the calls that wait or hold during the wait of a set. The calls must be sorted by their start.
+func (bc *boundsChecker) overlappingCalls(set *call, calls []*call) (overlapping []*call) {
+	for _, c := range calls {
+		if c.Call >= set.served || !bc.steps.spend(1) {
+			break
+		}
+		if c.blocksUntil > set.Call {
+			overlapping = append(overlapping, c)
+		}
+	}
+	return overlapping
+}
+
 // findStarvedSet adds a finding and returns true if later calls kept a set waiting for too long.
 //
 // Once all earlier calls are gone, the set is first in the queue of each of its locks. Later calls still acquire the
