@@ -143,11 +143,7 @@ func (a *agent) addCall(c *Call, value string) *queueEntry {
 	a.enqueueLocally(entry)
 	a.notifyIfBlocked(entry)
 	a.pollIfTooFewEntriesOnNodes()
-	if a.entryLifetime(entry) <= 0 {
-		// The call is expected to give up, so its entry is not stored and has caused no poll. If the call keeps waiting,
-		// it needs a poll to get its turn, and an agent without other calls may have none scheduled.
-		a.pollWithin(a.propagationGracePeriod())
-	}
+	a.pollIfExpiredOnArrival(entry)
 	return entry
 }
 

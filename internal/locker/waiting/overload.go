@@ -170,6 +170,19 @@ func (a *agent) entryLifetime(entry *queueEntry) time.Duration {
 	return min(longest, remaining)
 }
 
+// pollIfExpiredOnArrival schedules a poll for a new entry whose call is expected to give up very soon. Such an entry is
+// not stored and so triggers no poll, but its call needs one if it keeps waiting. A call that is near its actual
+// deadline relies on the polls of other calls, if there are any, because extra polls would add to the overload.
+func (a *agent) pollIfExpiredOnArrival(entry *queueEntry) {
+	if a.entryLifetime(entry) > 0 {
+		return
+	}
+	endIsAGuess := !a.expectedEnd(entry.call).Equal(entry.call.Deadline)
+	if endIsAGuess || a.callCount == 1 {
+		a.pollWithin(a.propagationGracePeriod())
+	}
+}
+
 // hasLostItsPlace reports whether an entry has expired on the nodes, or is meant to. The lifetime alone does not tell,
 // because it grows again when the overload ends, and the nodes learn that only from the next poll.
 func (a *agent) hasLostItsPlace(entry *queueEntry) bool {

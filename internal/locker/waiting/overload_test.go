@@ -157,8 +157,9 @@ func TestCollapsedQueueKeepsExpectingCancellations(t *testing.T) {
 func TestCallThatArrivesWhenItsCancellationIsExpectedIsServed(t *testing.T) {
 	for _, request := range []string{"x", "x shared", "p/1", "x+y"} {
 		t.Run(request, func(t *testing.T) {
-			// Between the two calls, only the unanswered poll to the partitioned node 3 keeps the agent alive.
-			cancelFirst := fmt.Sprintf("b cut 3, b1 waits %s ago=50ms, 3ms, b1 quits", request)
+			// b0 lets the Locker read the clocks of the nodes first. "ago" is the age of a call when it joins the queue.
+			// Between b1 and b2, only the unanswered poll to the partitioned node 3 keeps the agent alive.
+			cancelFirst := fmt.Sprintf("b0 waits w, 10ms, b cut 3, b1 waits %s ago=50ms, 3ms, b1 quits", request)
 			addSecond := fmt.Sprintf("5ms, b2 waits %s ago=53ms, 5s", request)
 			mustSimulate(t, cancelFirst+", "+addSecond, "b1 has its turn", "b2 acquires by=50ms")
 		})
