@@ -5,7 +5,7 @@ go 1.26.0
 require (
 	github.com/go-co-op/gocron/v2 v2.23.2
 	github.com/jonboulle/clockwork v0.5.0
-	github.com/quorumlock/redlock v0.0.0-20270102171455-7db6b6b0baf4
+	github.com/quorumlock/redlock v0.0.0-20270102175831-57ee91a34ebd
 )
 
 require (

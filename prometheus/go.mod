@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/prometheus/client_golang v1.25.0
-	github.com/quorumlock/redlock v0.0.0-20270102171455-7db6b6b0baf4
+	github.com/quorumlock/redlock v0.0.0-20270102175831-57ee91a34ebd
 )
 
 require (
