@@ -110,6 +110,27 @@ func TestForceUnlockSparesTheNextHolderThatASlowNodeReports(t *testing.T) {
 	})
 }
 
+// One node is down, and the holder replaces its value between the reads of the other two. Neither value is then seen on
+// a majority, but both belong to the same holder, which must not be mistaken for the next one.
+func TestForceUnlockDeletesAHolderThatReplacesItsValueDuringTheRead(t *testing.T) {
+	type replaceFunc func(*redlock.Lock, context.Context) error
+	forEachCase(t, modelNodes(3), map[string]replaceFunc{
+		"Downgrade":           (*redlock.Lock).Downgrade,
+		"MinHold placeholder": (*redlock.Lock).Unlock,
+	}, func(c *client, replaceValue replaceFunc) {
+		lock := c.mustTryLockAndSleep(redlock.MinHold(5 * sec))
+		operator := c.newClient()
+		operator.setLinks(refuseConnections, node0)
+		operator.setLinks(latency(100*ms, ms), node2)
+		awaitForceUnlock := startForceUnlock(operator)
+		time.Sleep(10 * ms)
+		c.assertNoError(replaceValue(lock, background))
+
+		c.assertNoError(awaitForceUnlock())
+		operator.mustAcquire(tryLock)
+	})
+}
+
 func TestForceUnlockSparesTheNextHolderAfterItsDowngrade(t *testing.T) {
 	modelNodes(3).run(t, func(c *client) {
 		first := c.mustTryLockAndSleep()

@@ -50,6 +50,18 @@ func newReading(tally broadcast.Tally) *reading {
 	return r
 }
 
+// countNodesWithHolder returns how many nodes had a value or one of its replacements. A holder that replaces its value
+// during the reading may have neither the old nor the new value on a majority.
+func (r *reading) countNodesWithHolder(value string) int {
+	nodes := make(map[int]bool)
+	for _, variant := range withReplacements([]string{value}) {
+		for _, i := range r.nodesByValue[variant] {
+			nodes[i] = true
+		}
+	}
+	return len(nodes)
+}
+
 // hasChanged reports whether a value has appeared or disappeared on a node that answered both readings.
 func hasChanged(value string, first, second *reading) bool {
 	for i := range first.votes {
@@ -125,7 +137,7 @@ func (t *target) holdersToDelete(ctx context.Context) ([]string, error) {
 		return nil, nil
 	}
 	values := slices.Sorted(maps.Keys(first.nodesByValue))
-	wasOnMinority := func(value string) bool { return len(first.nodesByValue[value]) < t.group.Majority() }
+	wasOnMinority := func(value string) bool { return first.countNodesWithHolder(value) < t.group.Majority() }
 	if !slices.ContainsFunc(values, wasOnMinority) {
 		return values, nil
 	}
