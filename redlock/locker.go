@@ -212,7 +212,8 @@ func isNil(v any) bool {
 //
 // Close retries any releases that failed earlier, and continues releasing locks as long as any node is responding.
 // Releasing thousands of locks on a slow node can therefore take several seconds. Unresponsive nodes delay Close by at
-// most two node timeouts; use [Locker.Shutdown] to wait for them to recover.
+// most two node timeouts, or three if other calls are still in progress. Use [Locker.Shutdown] to wait for the nodes to
+// recover.
 //
 // Close returns an [*UnreleasedError] if a lock may remain unavailable for longer than [Locker.MaxTTL]. Leftover keys
 // do not cause an error if they are absent from a majority of the nodes; see [ReleaseAbandoned].

@@ -101,8 +101,10 @@ func (fx *pairFixture) checkOutcome(outcome *callOutcome) {
 		limit = 6 * time.Second
 	} else if outcome.traits&(acquiresNested|acquiresSeparately) != 0 {
 		limit = 3 * time.Second
-	} else if fx.mayWaitOutStall(outcome) {
+	} else if fx.mayWaitOutStall(outcome) || outcome.traits&extendsLock != 0 && fx.repairMayBeBlocked(outcome.started) {
 		limit += 3 * time.Second
+	} else if outcome.traits&closesLocker != 0 && fleetStates[fx.state].unresponsiveMinority && fx.delay >= 0 {
+		limit += nodeTimeout // Close may take a third node timeout while another call is in progress.
 	}
 	if outcome.traits&forceUnlocks != 0 {
 		limit += 2 * nodeTimeout // Each of its two calls waits for an unresponsive node once more, to read the holders.
@@ -117,6 +119,14 @@ func (fx *pairFixture) mayWaitOutStall(outcome *callOutcome) bool {
 	isOneOfThem := outcome.traits&(downgrades|resumes) != 0 && outcome.traits&ctxExpires == 0
 	haveMet := outcome.started&downgrades != 0 && outcome.started&resumes != 0 && fx.delay != beforeEachRenewal
 	return fleetStates[fx.state].unresponsiveMinority && isOneOfThem && haveMet
+}
+
+// repairMayBeBlocked reports whether an extension may have tried to repair a value that another call has replaced, while
+// a node is unresponsive. A blocked repair is not a vote (R12), so the extension then waits for that node (R7).
+func (fx *pairFixture) repairMayBeBlocked(started trait) bool {
+	missedARenewal := fx.traits&renewsImmediately != 0
+	extendsReplacedValue := started&extendsLock != 0 && started&(downgrades|resumes) != 0
+	return fleetStates[fx.state].unresponsiveMinority && missedARenewal && extendsReplacedValue
 }
 
 // runCall makes a call and checks its outcome.
@@ -324,6 +334,9 @@ func (fx *pairFixture) unlockAllAndCheck() {
 	}
 	if fx.traits&unlocksEarly != 0 || fx.started&^releasesLock != 0 {
 		time.Sleep(20 * ms) // Some releases finish in the background.
+	}
+	if fx.repairMayBeBlocked(fx.started) {
+		time.Sleep(500 * ms) // The node refuses new callers while it expects the repair to be retried (R12).
 	}
 	if fx.hadOutage {
 		time.Sleep(2 * defaultTTL) // Keys that could not be released expire.

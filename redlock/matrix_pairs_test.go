@@ -92,6 +92,7 @@ const (
 
 	// These traits describe calls.
 	releasesLock       // The call releases the handle.
+	extendsLock        // It extends the lock.
 	closesLocker       // It closes the handle's Locker.
 	mayLoseLock        // It may cause the lock to be lost.
 	forceUnlocks       // It deletes the lock, which the next renewal detects.
@@ -273,12 +274,12 @@ func shortDeadline(d time.Duration) context.Context {
 
 var pairCalls = []pairCall{
 	{"nothing", 0, nil, func(fx *pairFixture, h *subjectHandle) error { return nil }},
-	{"Extend", 0, heldLockErrs, func(fx *pairFixture, h *subjectHandle) error { return h.Extend(background) }},
-	{"Extend, given up", ctxExpires, heldLockErrs, func(fx *pairFixture, h *subjectHandle) error {
+	{"Extend", extendsLock, heldLockErrs, func(fx *pairFixture, h *subjectHandle) error { return h.Extend(background) }},
+	{"Extend, given up", extendsLock | ctxExpires, heldLockErrs, func(fx *pairFixture, h *subjectHandle) error {
 		return h.Extend(shortDeadline(3 * ms))
 	}},
-	{"ExtendFor shorter", 0, heldLockErrs, func(fx *pairFixture, h *subjectHandle) error { return fx.extend(h, time.Second) }},
-	{"ExtendFor longer", 0, heldLockErrs, func(fx *pairFixture, h *subjectHandle) error { return fx.extend(h, 2*defaultTTL) }},
+	{"ExtendFor shorter", extendsLock, heldLockErrs, func(fx *pairFixture, h *subjectHandle) error { return fx.extend(h, time.Second) }},
+	{"ExtendFor longer", extendsLock, heldLockErrs, func(fx *pairFixture, h *subjectHandle) error { return fx.extend(h, 2*defaultTTL) }},
 	{"Unlock", releasesLock, heldLockErrs, func(fx *pairFixture, h *subjectHandle) error { return fx.unlock(background, h) }},
 	{"Unlock, ended ctx", releasesLock | ctxExpires, heldLockErrs, func(fx *pairFixture, h *subjectHandle) error {
 		return fx.unlock(shortDeadline(0), h)
