@@ -8,7 +8,7 @@ require (
 	github.com/hibiken/asynq v0.26.0
 	github.com/jackc/pgx/v5 v5.13.0
 	github.com/prometheus/client_golang v1.25.0
-	github.com/quorumlock/redlock v0.0.0-20270102175831-57ee91a34ebd
+	github.com/quorumlock/redlock v0.0.0-20270102182056-63ebf3bd14aa
 	github.com/quorumlock/redlock/gocron v0.0.0
 	github.com/quorumlock/redlock/prometheus v0.0.0
 	github.com/redis/go-redis/v9 v9.24.1

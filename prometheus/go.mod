@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/prometheus/client_golang v1.25.0
-	github.com/quorumlock/redlock v0.0.0-20270102175831-57ee91a34ebd
+	github.com/quorumlock/redlock v0.0.0-20270102182056-63ebf3bd14aa
 )
 
 require (

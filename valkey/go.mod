@@ -3,7 +3,7 @@ module github.com/quorumlock/redlock/valkey
 go 1.26.0
 
 require (
-	github.com/quorumlock/redlock v0.0.0-20270102175831-57ee91a34ebd
+	github.com/quorumlock/redlock v0.0.0-20270102182056-63ebf3bd14aa
 	github.com/valkey-io/valkey-go v1.0.80
 )
 

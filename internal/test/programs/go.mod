@@ -5,7 +5,7 @@ go 1.26.0
 
 require (
 	github.com/gofiber/fiber/v2 v2.52.16
-	github.com/quorumlock/redlock v0.0.0-20270102175831-57ee91a34ebd
+	github.com/quorumlock/redlock v0.0.0-20270102182056-63ebf3bd14aa
 	github.com/quorumlock/redlock/gocron v0.0.0
 	github.com/quorumlock/redlock/otel v0.0.0
 	github.com/quorumlock/redlock/prometheus v0.0.0
