@@ -124,9 +124,9 @@ func (fx *pairFixture) mayWaitOutStall(outcome *callOutcome) bool {
 // repairMayBeBlocked reports whether an extension may have tried to repair a value that another call has replaced, while
 // a node is unresponsive. A blocked repair is not a vote (R12), so the extension then waits for that node (R7).
 func (fx *pairFixture) repairMayBeBlocked(started trait) bool {
-	missedARenewal := fx.traits&renewsImmediately != 0
+	renewalWasInFlight := fx.traits&renewsImmediately != 0
 	extendsReplacedValue := started&extendsLock != 0 && started&(downgrades|resumes) != 0
-	return fleetStates[fx.state].unresponsiveMinority && missedARenewal && extendsReplacedValue
+	return fleetStates[fx.state].unresponsiveMinority && renewalWasInFlight && extendsReplacedValue
 }
 
 // runCall makes a call and checks its outcome.
