@@ -1,8 +1,13 @@
 -- Execute one command for a leader, unless a later leader has used the same KEYS[1].
 -- KEYS[1]  the largest token so far; absent before the first
--- ARGV[1]  the token of this leader      ARGV[2…]  the command
--- Reply    the reply of the command; the error DEPOSED if the command was not executed; the error
---          INEXACT if the command was executed, but an integer of its reply was rounded
+-- KEYS[2…] the keys of the command, declared only so that a cluster checks where they are
+-- ARGV[1]  the token of this leader
+-- ARGV[2]  what the client expects KEYS[1] to be, since one of its hooks may rewrite keys
+-- ARGV[3…] the command
+-- Reply    the reply of the command, or one of these errors:
+--          PREFIXED <prefix>  the command was not executed, because KEYS[1] is not as expected
+--          DEPOSED            the command was not executed, because the token is too low
+--          INEXACT            the command was executed, but an integer of its reply was rounded
 --
 -- Lua rounds integers from 2^53 on, and does so before the script sees a reply. So tokens
 -- are compared as text, and the large integers of counters and bit fields are read again
@@ -141,13 +146,16 @@ local function execute(command)
   return redis.pcall(unpack(command))
 end
 
-local token = ARGV[1]
+local token, expectedKey = ARGV[1], ARGV[2]
+if KEYS[1] ~= expectedKey then
+  return redis.error_reply('PREFIXED <' .. string.sub(KEYS[1], 1, -#expectedKey - 1) .. '>')
+end
 local largestToken = redis.call('GET', KEYS[1]) or ''
 if #largestToken > #token or (#largestToken == #token and largestToken > token) then
   return redis.error_reply('DEPOSED token ' .. token .. ' is below ' .. largestToken)
 end
 -- unpack fails if the command has too many words, so it must run before the first write.
-local command = {unpack(ARGV, 2)}
+local command = {unpack(ARGV, 3)}
 if largestToken ~= token then
   redis.call('SET', KEYS[1], token)
 end

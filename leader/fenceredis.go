@@ -2,7 +2,6 @@ package leader
 
 import (
 	"context"
-	_ "embed"
 	"errors"
 	"fmt"
 	"slices"
@@ -17,34 +16,53 @@ import (
 var ErrInexactReply = errors.New("leader: the command was executed, but its reply has an integer of 2^53 or more," +
 	" which a script would round: read the value without FenceRedis")
 
-//go:embed fence.lua
-var fenceScriptSource string
-
-// fenceScript compares the token and executes the command of FenceRedis in one atomic step.
-var fenceScript = redis.NewScript(fenceScriptSource)
+var (
+	errPipeline = errors.New("leader: FenceRedis cannot protect a pipeline or transaction," +
+		" whose other commands would be executed even for a stale leader: pass the client instead")
+	errRewrittenKey = errors.New("leader: the command was not executed because a hook rewrites keys" +
+		" other than by adding a fixed prefix: pass a client without that hook, and the rewritten keys")
+)
 
 // FenceRedis atomically checks a fencing token and executes a Redis command. The highest token seen so far is stored in
 // key. If a newer leader has already used the same key, the command is not executed and the error is [ErrDeposed].
 //
-//	err := leader.FenceRedis(ctx, client, "indexer:term", term.Token(), "SET", "indexer:at", 42).Err()
+//	err := leader.FenceRedis(ctx, client, "{indexer}:term", term.Token(), "SET", "{indexer}:at", 42).Err()
 //
-// In Redis Cluster, key must share a hash tag with the command's keys. Because of a Lua script limit, the command must
-// have fewer than 8,000 arguments, including its name.
+// A key serves one lock name: use a separate key for each election or exclusive lock. If a write depends on a read,
+// send the read through FenceRedis too, so that an earlier leader cannot write between the two.
+//
+// FenceRedis returns an error without executing the command in these cases:
+//
+//   - The client is a pipeline or transaction, whose other commands would be executed even for a stale leader. Its Exec
+//     fails too.
+//   - With Redis Cluster or a Ring, a key of the command is stored apart from key. Give them the same hash tag. A
+//     sharding proxy needs the hash tag too, but may not report its absence.
+//   - A cluster is migrating the hash slot, and neither server has all the keys. Retry after a TRYAGAIN error.
+//   - A hook prefixes keys, and a key of the command lacks that prefix. The hook sees only key, so add the prefix to the
+//     command's keys yourself. With such a hook, each call takes two round trips.
+//   - The command has 8,000 or more arguments, including its name, which a Lua script cannot pass on.
+//
+// For a module command other than JSON.MSET and TS.MADD, the first argument is taken to be the only key.
 //
 // The result is the command's reply, in which integers are never rounded. INCR, INCRBY, DECR, DECRBY, HINCRBY, BITFIELD
 // and BITFIELD_RO support the full int64 range. If any other command, such as PEXPIRETIME or a module command, returns
 // an integer with a magnitude of 2^53 or more, the error is [ErrInexactReply]. The same limit applies to a BITFIELD
 // command with more than about 700 operations.
 func FenceRedis(ctx context.Context, client redis.Scripter, key string, token uint64, command ...any) *redis.Cmd {
-	if token == 0 {
-		refused := redis.NewCmd(ctx)
-		refused.SetErr(errZeroToken)
-		return refused
+	if pipeline, isPipeline := client.(redis.Pipeliner); isPipeline {
+		// Many callers check only the result of Exec. An unknown command makes Exec fail, and aborts a transaction.
+		pipeline.Do(ctx, "leader.FenceRedis-cannot-protect-a-pipeline", key)
+		return redis.NewCmdResult(nil, errPipeline)
 	}
-	// The token is sent as text, since the client may format a number in a way that the
-	// script does not read.
-	args := append([]any{strconv.FormatUint(token, 10)}, command...)
-	result := fenceScript.Run(ctx, client, []string{key}, args...)
+	if token == 0 {
+		return redis.NewCmdResult(nil, errZeroToken)
+	}
+	fenced := fencedCommand{client: client, fenceKey: key, token: token, command: command}
+	result := fenced.run(ctx)
+	if prefix, isPrefixed := reportedPrefix(result.Err()); isPrefixed {
+		fenced.hookPrefix = prefix
+		result = fenced.run(ctx)
+	}
 	err := result.Err()
 	switch {
 	case err == nil:
@@ -53,6 +71,8 @@ func FenceRedis(ctx context.Context, client redis.Scripter, key string, token ui
 		}
 	case redis.HasErrorPrefix(err, "DEPOSED"):
 		result.SetErr(ErrDeposed)
+	case redis.HasErrorPrefix(err, "PREFIXED"):
+		result.SetErr(errRewrittenKey)
 	case redis.HasErrorPrefix(err, "INEXACT"):
 		result.SetErr(ErrInexactReply)
 	case strings.Contains(err.Error(), "too many results to unpack"):
@@ -71,8 +91,7 @@ func repliesWithIntegers(command []any) bool {
 	if len(command) == 0 {
 		return false
 	}
-	name := fmt.Sprintf("%s", command[0]) // The name may be a string or a []byte.
-	return slices.Contains(commandsWithIntegersAsText, strings.ToUpper(name))
+	return slices.Contains(commandsWithIntegersAsText, strings.ToUpper(argumentText(command[0])))
 }
 
 // parseIntegers replaces each decimal text in a reply with its int64.

@@ -1,0 +1,90 @@
+package leader
+
+import (
+	"context"
+	_ "embed"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/redis/go-redis/v9"
+)
+
+//go:embed fence.lua
+var fenceScriptSource string
+
+// fenceScript compares the token and executes the command of FenceRedis in one atomic step.
+var fenceScript = redis.NewScript(fenceScriptSource)
+
+// fencedCommand is one call of FenceRedis. Clients, hooks and servers treat the command as plain arguments of the
+// script, so this type ensures that it reaches the same keys as it would if it were sent directly.
+type fencedCommand struct {
+	client   redis.Scripter
+	fenceKey string
+	token    uint64
+	command  []any
+
+	// hookPrefix is the prefix that a hook of the client is expected to add to the script's keys. If the hook adds a
+	// different one, the script reports it and does not execute the command.
+	hookPrefix string
+}
+
+// run sends the script, unless the command would use the wrong keys.
+func (c fencedCommand) run(ctx context.Context) *redis.Cmd {
+	// A standalone client needs no declared keys. Declaring a key would require permission to both read and write it.
+	_, isStandalone := c.client.(*redis.Client)
+	declaredKeys := []string{c.fenceKey}
+	for _, key := range commandKeys(c.command) {
+		if err := c.checkKey(key); err != nil {
+			return redis.NewCmdResult(nil, fmt.Errorf("leader: the command was not executed because %w", err))
+		}
+		if !isStandalone {
+			// During a slot migration, a cluster runs a script only on a server that stores all its declared keys.
+			declaredKeys = append(declaredKeys, strings.TrimPrefix(key, c.hookPrefix))
+		}
+	}
+	// The token is sent as text, since the client may format a number in a way that the script does not read.
+	args := append([]any{strconv.FormatUint(c.token, 10), c.storedFenceKey()}, c.command...)
+	return fenceScript.Run(ctx, c.client, declaredKeys, args...)
+}
+
+func (c fencedCommand) storedFenceKey() string { return c.hookPrefix + c.fenceKey }
+
+// ring is the subset of *redis.Ring that locates keys.
+type ring interface {
+	GetShardClientForKey(key string) (*redis.Client, error)
+}
+
+// checkKey returns an error if the client's other commands would not find what the script writes to key. A missing
+// prefix is not added, because that would hide the data of applications that use the key only through FenceRedis.
+func (c fencedCommand) checkKey(key string) error {
+	if !strings.HasPrefix(key, c.hookPrefix) {
+		return fmt.Errorf("a hook adds the prefix %q to keys, but cannot see the command's key %.100q:"+
+			" add the prefix to that key", c.hookPrefix, key)
+	}
+	shards, isRing := c.client.(ring)
+	if !isRing {
+		return nil
+	}
+	fenceShard, fenceErr := shards.GetShardClientForKey(c.storedFenceKey())
+	keyShard, keyErr := shards.GetShardClientForKey(key)
+	if err := errors.Join(fenceErr, keyErr); err != nil {
+		return fmt.Errorf("the Ring has no shard for it: %w", err)
+	}
+	if keyShard != fenceShard {
+		return fmt.Errorf("the Ring stores the keys %.100q and %.100q on different shards:"+
+			" give them the same hash tag, as in {indexer}:term and {indexer}:at", c.fenceKey, key)
+	}
+	return nil
+}
+
+// reportedPrefix returns the prefix in the script's PREFIXED error. Its angle brackets preserve surrounding whitespace.
+func reportedPrefix(err error) (prefix string, isPrefixed bool) {
+	reply, isReply := errors.AsType[redis.Error](err)
+	if !isReply || !redis.HasErrorPrefix(reply, "PREFIXED") {
+		return "", false
+	}
+	_, prefix, _ = strings.Cut(reply.Error(), "<")
+	return strings.TrimSuffix(prefix, ">"), true
+}

@@ -1,0 +1,184 @@
+package leader_test
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/internal/test/require"
+	"github.com/quorumlock/redlock/leader"
+	"github.com/quorumlock/redlock/redlocktest"
+)
+
+// These are the tokens of two consecutive leaders.
+const olderToken, newerToken = 7, 8
+
+// While a hash slot migrates, FenceRedis must not execute a command on a server that lacks one of its keys.
+func TestFenceRedisDuringSlotMigration(t *testing.T) {
+	cluster := redlocktest.NewCluster(t, 3)
+	ctx, client := t.Context(), cluster.Client()
+	for name, movedKeys := range map[string][]string{
+		"the fence has moved":              {"fence"},
+		"the fence and one key have moved": {"fence", "a"},
+		"one key has moved":                {"b"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			tag := "{" + name + "}"
+			require.NoError(t, leader.FenceRedis(ctx, client, tag+"fence", newerToken, "MSET", tag+"a", 1, tag+"b", 2).Err())
+			slot := int(client.ClusterKeySlot(ctx, tag).Val())
+			source := cluster.MasterOf(slot)
+			move, err := cluster.BeginMove(slot, cluster.MasterOf((slot+8192)%16384))
+			require.NoError(t, err)
+			for _, key := range movedKeys {
+				require.NoError(t, move.MoveKeys(tag+key))
+			}
+
+			// The fence's absence on the source must not admit an earlier leader either.
+			for _, token := range []uint64{olderToken, newerToken} {
+				for _, through := range []redis.Scripter{client, source.Client()} {
+					for _, command := range [][]any{{"INCR", []byte(tag + "b")}, {"MSET", tag + "a", 0, tag + "b", 0}} {
+						if leader.FenceRedis(ctx, through, tag+"fence", token, command...).Err() == nil {
+							t.Errorf("%s with token %d was executed through %T", command[0], token, through)
+						}
+					}
+				}
+			}
+
+			require.NoError(t, move.Finish())
+			values, err := leader.FenceRedis(ctx, client, tag+"fence", newerToken, "MGET", tag+"a", tag+"b").StringSlice()
+			require.NoError(t, err)
+			require.Equal(t, "values after the migration", fmt.Sprint(values), "[1 2]")
+		})
+	}
+	t.Run("a key has another hash tag", func(t *testing.T) {
+		err := leader.FenceRedis(ctx, client, "{a}fence", newerToken, "MSET", "{a}x", 1, "{b}x", 2).Err()
+		require.ErrorContains(t, err, "CROSSSLOT")
+	})
+}
+
+// FenceRedis rejects a pipeline in a way that even a caller that checks only Exec notices.
+func TestFenceRedisRejectsPipelines(t *testing.T) {
+	ctx, client := t.Context(), newFenceFixture(t).client
+	require.NoError(t, leader.FenceRedis(ctx, client, "term", newerToken, "SET", "balance", 200).Err())
+	for _, token := range []uint64{olderToken, newerToken} {
+		transaction := client.TxPipeline()
+		transaction.RPush(ctx, "payouts", 100)
+		require.ErrorContains(t, leader.FenceRedis(ctx, transaction, "term", token, "SET", "balance", 100).Err(), "pass the client")
+		_, err := transaction.Exec(ctx)
+		require.ErrorContains(t, err, "EXECABORT")
+
+		pipeline := client.Pipeline()
+		require.ErrorContains(t, leader.FenceRedis(ctx, pipeline, "term", token, "SET", "balance", 100).Err(), "pass the client")
+		_, err = pipeline.Exec(ctx)
+		require.ErrorContains(t, err, "cannot-protect-a-pipeline")
+	}
+	require.Equal(t, "payouts", client.LLen(ctx, "payouts").Val(), 0)
+	require.Equal(t, "balance", client.Get(ctx, "balance").Val(), "200")
+}
+
+// With a Ring, with or without a hook, every write is either readable or rejected. A common hash tag avoids rejections.
+func TestFenceRedisOnRing(t *testing.T) {
+	fleet := redlocktest.New(t, 2)
+	ctx := t.Context()
+	for _, prefix := range []string{"", "shop:"} {
+		ring := redis.NewRing(&redis.RingOptions{Addrs: map[string]string{"a": fleet.Node(0).Addr(), "b": fleet.Node(1).Addr()}})
+		defer ring.Close()
+		ring.AddHook(addPrefix(prefix))
+		rejected := 0
+		const writes = 100
+		for i := range writes {
+			tag := fmt.Sprintf("{%d}", i)
+			require.NoError(t, leader.FenceRedis(ctx, ring, tag+"term", newerToken, "SET", prefix+tag+"page", "done").Err())
+			require.Equal(t, "tagged key", ring.Get(ctx, tag+"page").Val(), "done")
+
+			fenceKey, keys := fmt.Sprint("term:", i), []string{fmt.Sprint("first:", i), fmt.Sprint("second:", i)}
+			err := leader.FenceRedis(ctx, ring, fenceKey, newerToken, "MSET", prefix+keys[0], "done", prefix+keys[1], "done").Err()
+			want := "done"
+			if err != nil {
+				require.ErrorContains(t, err, "different shards", "hash tag")
+				rejected++
+				want = ""
+			}
+			for _, key := range keys {
+				require.Equal(t, prefix+key, ring.Get(ctx, key).Val(), want)
+			}
+		}
+		if rejected == 0 || rejected == writes {
+			t.Errorf("prefix %q: %d of %d untagged writes were rejected, want only those that span shards", prefix, rejected, writes)
+		}
+	}
+}
+
+// With a hook that prefixes keys, a command is executed only if all its keys have the prefix.
+func TestFenceRedisWithPrefixHook(t *testing.T) {
+	redlocktest.RequireServer(t)
+	ctx := t.Context()
+	server := redlocktest.New(t, 1, redlocktest.Processes()).Node(0)
+	for _, prefix := range []string{"shop:", " <a b> "} {
+		client := redis.NewClient(server.Options())
+		defer client.Close()
+		client.AddHook(addPrefix(prefix))
+
+		err := leader.FenceRedis(ctx, client, "term", newerToken, "MSET", prefix+"a", 1, "b", 2).Err()
+		require.ErrorContains(t, err, fmt.Sprintf("%q", prefix), `"b"`, "add the prefix")
+		require.Equal(t, "keys written by the rejected command", server.Client().Exists(ctx, prefix+"a", "b").Val(), 0)
+
+		require.NoError(t, leader.FenceRedis(ctx, client, "term", newerToken, "MSET", prefix+"a", 1, prefix+"b", 2).Err())
+		require.Equal(t, "the second key", client.Get(ctx, "b").Val(), "2")
+		require.Equal(t, "the stored token", client.Get(ctx, "term").Val(), fmt.Sprint(newerToken))
+		require.ErrorIs(t, leader.FenceRedis(ctx, client, "term", olderToken, "DEL", prefix+"b").Err(), leader.ErrDeposed)
+		require.NoError(t, leader.FenceRedis(ctx, client, "term", newerToken, "PUBLISH", "channel", "hello").Err())
+	}
+
+	client := redis.NewClient(server.Options())
+	defer client.Close()
+	client.AddHook(keyHook(strings.ToUpper))
+	require.ErrorContains(t, leader.FenceRedis(ctx, client, "term", newerToken, "SET", "a", 1).Err(), "a hook rewrites keys")
+}
+
+// On a standalone server, FenceRedis needs only the key permissions that the command itself needs.
+func TestFenceRedisWithReadOnlyKey(t *testing.T) {
+	redlocktest.RequireServer(t)
+	ctx := t.Context()
+	server := redlocktest.New(t, 1, redlocktest.Processes()).Node(0)
+	require.NoError(t, server.Client().Set(ctx, "source", "text", 0).Err())
+	err := server.Client().ACLSetUser(ctx, "app", "on", ">secret", "+@read", "+@write", "+@scripting", "~term", "~copy", "%R~source").Err()
+	require.NoError(t, err)
+	options := server.Options()
+	options.Username, options.Password = "app", "secret"
+	client := redis.NewClient(options)
+	defer client.Close()
+
+	require.NoError(t, leader.FenceRedis(ctx, client, "term", newerToken, "COPY", "source", "copy").Err())
+	require.Equal(t, "the copy", client.Get(ctx, "copy").Val(), "text")
+}
+
+// keyHook rewrites the keys of GET, EVAL and EVALSHA.
+type keyHook func(key string) string
+
+func addPrefix(prefix string) keyHook { return func(key string) string { return prefix + key } }
+
+func (keyHook) DialHook(next redis.DialHook) redis.DialHook { return next }
+
+func (keyHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return next
+}
+
+func (rewrite keyHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+	return func(ctx context.Context, cmd redis.Cmder) error {
+		var keys []any
+		switch args := cmd.Args(); cmd.Name() {
+		case "get":
+			keys = args[1:]
+		case "eval", "evalsha":
+			keys = args[3 : 3+args[2].(int)]
+		}
+		for i, key := range keys {
+			keys[i] = rewrite(key.(string))
+		}
+		return next(ctx, cmd)
+	}
+}
