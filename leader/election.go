@@ -4,6 +4,7 @@ import (
 	"context"
 	"strings"
 
+	"github.com/quorumlock/redlock/internal/opaque"
 	"github.com/quorumlock/redlock/redlock"
 )
 
@@ -33,7 +34,7 @@ func (e *Election) Campaign(ctx context.Context) (*Term, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Term{lock: lock}, nil
+	return opaque.Wrap[Term](lock), nil
 }
 
 // Term represents a period of leadership. It has no fixed duration: the lock is renewed automatically until the leader
@@ -41,18 +42,26 @@ func (e *Election) Campaign(ctx context.Context) (*Term, error) {
 //
 // As with a [redlock.Lock], a Term must remain referenced, or leadership ends. Keep it reachable with defer
 // term.Resign(ctx), or use [Election.RunGracefully]. The Term also stays active while its Context is in use.
-type Term struct{ lock *redlock.Lock }
+type Term struct {
+	//lint:ignore U1000 Package opaque reaches this field through its promoted method.
+	lockBox
+}
+
+// lockBox lets package fence reach the lock of a Term.
+type lockBox = opaque.Box[*redlock.Lock]
+
+func (t *Term) lock() *redlock.Lock { return opaque.Value(t) }
 
 // Token returns the fencing token of the term's lock. It is greater than the token of every earlier term, and less than
 // 2⁶³.
-func (t *Term) Token() uint64 { return t.lock.Token() }
+func (t *Term) Token() uint64 { return t.lock().Token() }
 
 // Context returns a context that is cancelled when the term ends. If the lock is lost, the context is cancelled no
 // later than [redlock.Lock.Until], before another candidate can be elected, and context.Cause returns
 // [redlock.ErrLost]. It inherits the values of the context passed to Campaign, but not its cancellation or deadline.
-func (t *Term) Context() context.Context { return t.lock.Context() }
+func (t *Term) Context() context.Context { return t.lock().Context() }
 
 // Resign ends the term so that the next candidate can take over immediately. It resigns even if ctx is already
 // cancelled; ctx limits only how long Resign waits for the nodes. It returns the same errors as [redlock.Lock.Unlock],
 // including [redlock.ErrLost] if the lock had already been lost.
-func (t *Term) Resign(ctx context.Context) error { return t.lock.Unlock(ctx) }
+func (t *Term) Resign(ctx context.Context) error { return t.lock().Unlock(ctx) }

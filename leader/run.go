@@ -118,7 +118,7 @@ func requestLeaderCheck(refresh chan<- struct{}) {
 // returned. If ctx is also cancelled, it waits only for callbackReturnGracePeriod, and then returns ErrStillWorking.
 func (t *Term) runLeaderCallbacks(ctx context.Context, c Callbacks, policy drainPolicy) error {
 	// As in Locker.Do, the callback's context derives from ctx and is also cancelled when the lock is lost or released.
-	work, stop := held.NewWorkContext(ctx, t.lock.Context(), opaque.Value(t.lock))
+	work, stop := held.NewWorkContext(ctx, t.lock().Context(), opaque.Value(t.lock()))
 	defer stop()
 	done := make(chan struct{})
 	go func() {
@@ -129,7 +129,7 @@ func (t *Term) runLeaderCallbacks(ctx context.Context, c Callbacks, policy drain
 	}()
 
 	<-work.Done()
-	if t.lock.Err() == nil {
+	if t.lock().Err() == nil {
 		// The lock is still held, so ctx must have been cancelled.
 		t.resignAfterWork(ctx, done, policy)
 	}
@@ -159,7 +159,7 @@ const callbackReturnGracePeriod = time.Second
 func (t *Term) resignAfterWork(ctx context.Context, done <-chan struct{}, policy drainPolicy) {
 	var timeout <-chan time.Time
 	if policy == drainWithinValidity {
-		timeout = time.After(time.Until(t.lock.Until()))
+		timeout = time.After(time.Until(t.lock().Until()))
 	}
 	select {
 	case <-done:
@@ -168,7 +168,7 @@ func (t *Term) resignAfterWork(ctx context.Context, done <-chan struct{}, policy
 		// The lock was lost or released in the meantime, so there is no need to resign.
 		return
 	}
-	resignCtx, cancel := context.WithDeadline(context.WithoutCancel(ctx), t.lock.Until())
+	resignCtx, cancel := context.WithDeadline(context.WithoutCancel(ctx), t.lock().Until())
 	defer cancel()
 	// The error is ignored, because the Locker retries the release, and Shutdown reports it if it remains unconfirmed.
 	_ = t.Resign(resignCtx)

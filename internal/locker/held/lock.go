@@ -211,6 +211,13 @@ func (l *Lock) Claim() *claim.Claim {
 	return l.claim
 }
 
+// IsShared is like sharedLocked, for callers that do not hold the mutex.
+func (l *Lock) IsShared() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.sharedLocked()
+}
+
 // sharedLocked reports whether readers may share the lock, or soon may because a Downgrade is under way.
 func (l *Lock) sharedLocked() bool { return l.state == stateDowngrading || l.claim.Shared() }
 

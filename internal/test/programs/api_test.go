@@ -16,7 +16,8 @@ import (
 
 // publicDirs omits valkey, which is generated from rueidis.
 var publicDirs = []string{
-	"redlock", "multilock", "leader", "groups", "node", "quorum", "gocron", "otel", "prometheus", "rueidis", "redlocktest",
+	"redlock", "multilock", "leader", "fence", "groups", "node", "quorum", "gocron", "otel", "prometheus", "rueidis",
+	"redlocktest",
 }
 
 // exemptFunctions lists the functions that take a string or a slice, but need no entry in retentionCases.

@@ -9,6 +9,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/rueidis"
 
+	"github.com/quorumlock/redlock/fence"
 	redlockgocron "github.com/quorumlock/redlock/gocron"
 	"github.com/quorumlock/redlock/groups"
 	"github.com/quorumlock/redlock/internal/test/require"
@@ -146,6 +147,11 @@ var retentionCases = map[string]func(*retentionFixture){
 		f.mustKeep(multilock.New(f.locker, "a", "b").TryDo(f.Context(), doNothingWithSet, f.trackedLockOptions()...))
 	},
 	"leader.New": func(f *retentionFixture) { f.mustKeep(leader.New(f.locker, f.track("office"), f.track("identity"))) },
+	"fence.New": func(f *retentionFixture) {
+		f.mustKeep(fence.New(nil, fence.SQLite, trackSlice(f, fence.WithIdleTimeout(0))...))
+	},
+	"fence.WithTable": func(f *retentionFixture) { f.mustKeep(fence.WithTable(f.track("fences"))) },
+	"fence.Remote":    func(f *retentionFixture) { f.mustKeep(fence.Remote(f.track("name"), 1)) },
 	"groups.Open": func(f *retentionFixture) {
 		f.mustKeep(groups.Open(f.trackAll(newServer(f).URLs()...), f.trackedOptions()...))
 	},

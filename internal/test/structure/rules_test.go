@@ -14,6 +14,7 @@ var mayImport = map[string]string{
 	"multilock":   "redlock internal",
 	"groups":      "redlock multilock internal",
 	"leader":      "redlock internal go-redis",
+	"fence":       "redlock multilock leader internal",
 	"gocron":      "redlock node",
 	"otel":        "redlock",
 	"prometheus":  "redlock",
@@ -26,13 +27,13 @@ var mayImport = map[string]string{
 	"cmd":         "chaos redlock multilock groups node quorum redlocktest internal go-redis",
 	"bench":       "chaos redlock multilock groups node redlocktest internal go-redis",
 	"judge":       "",
-	"examples":    "redlock multilock leader gocron prometheus redlocktest go-redis",
+	"examples":    "redlock multilock leader fence gocron prometheus redlocktest go-redis",
 }
 
 // layers lists the packages of the library from the top down. A package may import only packages of lower
 // layers, so none can refer back to the Locker. The architecture page describes each package.
 var layers = [][]string{
-	{"groups"},
+	{"groups", "fence"},
 	{"multilock", "leader"},
 	{"redlock"},
 	{"internal/locker/engine"},

@@ -1,0 +1,32 @@
+// Package fence protects data in PostgreSQL, MySQL, MariaDB or SQLite from a process that has lost its lock.
+//
+// A process can be suspended while it holds a lock, and write after the lock has expired. To reject that write, a
+// [Table] records the highest fencing token that has been used with each lock name:
+//
+//	fences, err := fence.New(db, fence.PostgreSQL)
+//	...
+//	err = locker.Do(ctx, "orders/42", func(ctx context.Context, lock *redlock.Lock) error {
+//		return fences.Tx(ctx, lock, func(tx *sql.Tx) error { return ship(ctx, tx) })
+//	})
+//
+// [Table.Tx] begins a transaction, checks the token, runs the function and commits. If the lock has been lost, it
+// returns [ErrStale] and writes nothing. [Table.Check] and [CheckPgx] perform the check in a transaction that the
+// application has begun. Create the table first, with [Table.Create] or [Table.Schema].
+//
+// # Guarantee
+//
+// The check locks the name's row until the transaction ends. Fenced transactions for one lock name therefore run one at
+// a time, and none commits after a transaction with a higher token has committed. This holds at every isolation level.
+// Transactions for different names use different rows.
+//
+// The guarantee covers only the statements of those transactions, so follow these rules:
+//
+//   - Use the same lock name and the same Table settings wherever you change the same data.
+//   - Read the data that a write depends on in a fenced transaction too. A value is reliable only in the transaction that
+//     read it, or after that transaction has committed and while you still use the same lock.
+//   - Stop at the first failed statement. MySQL, MariaDB and SQLite roll back the transaction after some errors, such as
+//     a deadlock, and then commit each further statement without a check.
+//   - On MySQL and MariaDB, use InnoDB tables, and no statement that commits implicitly, such as TRUNCATE or CREATE.
+//
+// See docs/guide.md for the errors to retry, and docs/reference.md for when rows can be deleted.
+package fence

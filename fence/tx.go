@@ -1,0 +1,65 @@
+package fence
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+)
+
+// Tx runs fn in a transaction that is protected by the holder's fencing token. It begins the transaction, checks the
+// token, calls fn, and commits if fn returns nil. It rolls back on any error, and if fn panics. fn must use tx for all
+// its statements, and must not commit or roll back.
+//
+// Tx waits while another transaction for the same lock name is open, so calls for one name must not be nested. On
+// PostgreSQL, the transaction fails if it is idle for 10 s; see [WithIdleTimeout].
+//
+// Tx can return the following errors:
+//
+//   - [ErrStale] if the holder is stale, or if the lock is lost or released before the commit begins. Nothing was
+//     written.
+//   - [github.com/quorumlock/redlock/redlock.ErrConfig] if the [Holder] is not supported. Nothing was written.
+//   - The error from fn, or from a statement before the commit. Nothing was written. After a deadlock or a
+//     serialization failure, call Tx again.
+//   - The error from the commit. If the connection failed or ctx was cancelled, the outcome is unknown.
+func (t *Table) Tx(ctx context.Context, holder Holder, fn func(tx *sql.Tx) error) error {
+	if t.db == nil {
+		return errNoDatabase
+	}
+	grants, err := grantsOf(holder)
+	if err != nil {
+		return err
+	}
+	tx, err := t.db.BeginTx(ctx, &sql.TxOptions{Isolation: t.isolation})
+	if err != nil {
+		return errors.Join(checkHeld(grants), fmt.Errorf("fence: begin: %w", err))
+	}
+	defer tx.Rollback() // This has no effect after Commit.
+
+	err = t.checkAndRun(ctx, tx, grants, fn)
+	// A lost lock usually surfaces as a cancelled context or a closed connection, which would hide the cause.
+	if staleErr := checkHeld(grants); staleErr != nil && !errors.Is(err, ErrStale) {
+		return errors.Join(staleErr, err)
+	}
+	if err != nil {
+		return err
+	}
+	if err := tx.Commit(); err != nil {
+		return fmt.Errorf("fence: commit: %w", err)
+	}
+	return nil
+}
+
+// checkAndRun executes the statements of Tx that precede the commit.
+func (t *Table) checkAndRun(ctx context.Context, tx *sql.Tx, grants []grant, fn func(tx *sql.Tx) error) error {
+	if t.dialect == PostgreSQL && t.idleTimeout > 0 {
+		statement := fmt.Sprintf("SET LOCAL idle_in_transaction_session_timeout = %d", t.idleTimeout.Milliseconds())
+		if _, err := tx.ExecContext(ctx, statement); err != nil {
+			return fmt.Errorf("fence: set the idle timeout: %w", err)
+		}
+	}
+	if err := t.checkGrants(grants, t.sqlUpsert(ctx, tx)); err != nil {
+		return err
+	}
+	return fn(tx)
+}
