@@ -2,23 +2,22 @@
 //
 // Two hosts each add 100 to an account under the same lock. The first is suspended between checking its lock and
 // writing. The lock expires, the second host updates the balance, and the first then resumes and writes a stale
-// result. A lock alone cannot prevent this, but the data store can reject the write by comparing fencing tokens.
-// See store.go.
+// result. A lock alone cannot prevent this, but package fence rejects the write. See account.go.
 package main
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 
 	"github.com/quorumlock/redlock/examples/internal/stage"
+	"github.com/quorumlock/redlock/fence"
 	"github.com/quorumlock/redlock/redlock"
 )
 
 func main() {
 	stage.Main(schema, func(ctx context.Context, s *stage.Stage) error {
-		return errors.Join(scenario(ctx, s, account{s.DB, 1}, true), scenario(ctx, s, account{s.DB, 2}, false))
+		return errors.Join(scenario(ctx, s, account{s.Fences, 1}, true), scenario(ctx, s, account{s.Fences, 2}, false))
 	})
 }
 
@@ -27,19 +26,18 @@ func scenario(ctx context.Context, s *stage.Stage, a account, tokens bool) error
 	first, second := s.Host(), s.Host()
 	add := func(h *stage.Host, name string, beforeWrite func() error) error {
 		return h.Do(ctx, fmt.Sprint("account/", a.id), func(ctx context.Context, lock *redlock.Lock) error {
-			token := lock.Token()
+			var holder fence.Holder = lock
 			if !tokens {
-				token = 0 // With identical tokens, no write is rejected.
+				holder = fence.Remote(lock.Name(), 1) // With identical tokens, no write is rejected.
 			}
-			balance, err := a.balance(ctx, token)
-			if err == nil {
-				err = beforeWrite()
-			}
-			if err != nil {
-				return err
-			}
-			fmt.Printf("  %s writes %d\n", name, balance+100)
-			return a.set(context.WithoutCancel(ctx), token, balance+100) // ctx was checked before the suspension.
+			// The host is suspended after its last check of ctx, so the cancellation comes too late.
+			return a.update(context.WithoutCancel(ctx), holder, func(balance int) (int, error) {
+				if err := beforeWrite(); err != nil {
+					return 0, err
+				}
+				fmt.Printf("  %s writes %d\n", name, balance+100)
+				return balance + 100, nil
+			})
 		})
 	}
 	noPause := func() error { return nil }
@@ -50,7 +48,7 @@ func scenario(ctx context.Context, s *stage.Stage, a account, tokens bool) error
 		return add(second, "second host", noPause)
 	})
 	switch {
-	case errors.Is(err, errStale):
+	case errors.Is(err, fence.ErrStale):
 		fmt.Println("  the stale write is rejected, so the first host retries")
 		err = add(first, "first host", noPause)
 	case errors.Is(err, redlock.ErrLost):
@@ -60,7 +58,8 @@ func scenario(ctx context.Context, s *stage.Stage, a account, tokens bool) error
 	if err != nil {
 		return err
 	}
-	balance, err := a.balance(ctx, math.MaxInt64)
+	var balance int
+	err = s.DB.QueryRowContext(ctx, `SELECT balance FROM account WHERE id = $1`, a.id).Scan(&balance)
 	fmt.Printf("=> final balance: %d (expected 200)\n", balance)
 	return err
 }

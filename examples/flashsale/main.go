@@ -37,11 +37,11 @@ func scenario(ctx context.Context, s *stage.Stage) error {
 	if flag.NArg() > 0 {
 		return fmt.Errorf("unexpected argument %q", flag.Arg(0))
 	}
-	if _, err := s.DB.Exec(`CREATE TABLE charges (key INTEGER PRIMARY KEY); INSERT INTO voucher VALUES (1, $1, 0)`, *stock); err != nil {
+	if _, err := s.DB.Exec(`CREATE TABLE charges (key INTEGER PRIMARY KEY); INSERT INTO voucher VALUES (1, $1)`, *stock); err != nil {
 		return err
 	}
 	newSeller := func(h *stage.Host) *seller {
-		sel := &seller{db: s.DB, approve: func(context.Context, int) error { return nil }}
+		sel := &seller{fences: s.Fences, approve: func(context.Context, int) error { return nil }}
 		sel.charge = func(ctx context.Context, order int64) error { // The provider charges once per key.
 			_, err := s.DB.ExecContext(ctx, `INSERT OR IGNORE INTO charges VALUES ($1)`, order)
 			return err

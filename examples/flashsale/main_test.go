@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/quorumlock/redlock/examples/internal/stage"
+	"github.com/quorumlock/redlock/fence"
 )
 
 // Without the lock, the same scenario always oversells, and the final check detects it.
@@ -23,33 +24,16 @@ const staleToken, newerToken = 7, 8
 
 // A seller that has unknowingly lost its lock is rejected once a newer holder has read the stock.
 func TestStaleSeller(t *testing.T) {
-	err := stage.Run(schema+"; INSERT INTO voucher VALUES (1, 2, 0)", func(ctx context.Context, s *stage.Stage) error {
-		late := &seller{db: s.DB}
+	err := stage.Run(schema+"; INSERT INTO voucher VALUES (1, 2)", func(ctx context.Context, s *stage.Stage) error {
+		late := &seller{fences: s.Fences}
 		late.approve = func(context.Context, int) error { // approve runs between the newer holder's read and write.
-			_, err := late.write(ctx, 1, 1, staleToken)
+			_, err := late.write(ctx, 1, 1, fence.Remote("voucher", staleToken))
 			return err
 		}
-		_, err := late.order(ctx, 2, newerToken)
+		_, err := late.order(ctx, 2, fence.Remote("voucher", newerToken))
 		return err
 	})
-	if !errors.Is(err, errStale) {
-		t.Errorf("got %v, want %v", err, errStale)
-	}
-}
-
-// Another voucher's row with a lower token must not allow a stale seller to write. Voucher 1 already has
-// newerToken, and voucher 2 has the token 0.
-func TestStaleSellerWithAnotherVoucherRow(t *testing.T) {
-	err := stage.Run(schema+"; INSERT INTO voucher VALUES (1, 2, 8), (2, 2, 0)", func(ctx context.Context, s *stage.Stage) error {
-		stale := &seller{db: s.DB, approve: func(context.Context, int) error { return errors.New("the read was not rejected") }}
-		_, err := stale.order(ctx, 1, staleToken)
-		if !errors.Is(err, errStale) {
-			return err
-		}
-		_, err = stale.write(ctx, 1, 1, staleToken)
-		return err
-	})
-	if !errors.Is(err, errStale) {
-		t.Errorf("got %v, want %v", err, errStale)
+	if !errors.Is(err, fence.ErrStale) {
+		t.Errorf("got %v, want %v", err, fence.ErrStale)
 	}
 }

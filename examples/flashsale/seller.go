@@ -5,28 +5,23 @@ import (
 	"database/sql"
 	"errors"
 
+	"github.com/quorumlock/redlock/fence"
 	"github.com/quorumlock/redlock/redlock"
 )
 
 // The schema deliberately omits UNIQUE (customer) and CHECK (stock >= 0) to demonstrate the effect of the lock. Add
 // both constraints in a real application. They are sufficient if a sale is a single transaction. The lock is useful
 // when an external step, such as a call to a partner's API, comes between the read and the write.
-//
-// Every statement selects the voucher by primary key. Otherwise, another row with a lower token would allow a stale
-// seller to pass the token check.
 const schema = `
-	CREATE TABLE voucher (id INTEGER PRIMARY KEY, stock INTEGER NOT NULL, token BIGINT NOT NULL);
+	CREATE TABLE voucher (id INTEGER PRIMARY KEY, stock INTEGER NOT NULL);
 	CREATE TABLE orders (id INTEGER PRIMARY KEY, customer INTEGER NOT NULL)`
 
-var (
-	errSoldOut = errors.New("sold out")
-	errStale   = errors.New("stale token: a newer lock holder has accessed this row")
-)
+var errSoldOut = errors.New("sold out")
 
 // seller sells vouchers, one per customer. Any number of sellers can run concurrently.
 type seller struct {
 	locker  *redlock.Locker // nil disables locking
-	db      *sql.DB
+	fences  *fence.Table
 	approve func(ctx context.Context, customer int) error // may be called more than once per sale
 	charge  func(ctx context.Context, order int64) error  // uses the order ID as the idempotency key
 }
@@ -42,7 +37,7 @@ func (s *seller) buy(ctx context.Context, customer int) error {
 		switch {
 		case err == nil:
 			return s.charge(ctx, order)
-		case !errors.Is(err, redlock.ErrLost) && !errors.Is(err, errStale): // Only these two errors are retried.
+		case !errors.Is(err, redlock.ErrLost) && !errors.Is(err, fence.ErrStale): // Only these two errors are retried.
 			return err
 		}
 	}
@@ -50,10 +45,10 @@ func (s *seller) buy(ctx context.Context, customer int) error {
 
 func (s *seller) lockAndOrder(ctx context.Context, customer int) (order int64, err error) {
 	if s.locker == nil {
-		return s.order(ctx, customer, 0)
+		return s.order(ctx, customer, fence.Remote("voucher", 1)) // With identical tokens, no write is rejected.
 	}
 	err = s.locker.Do(ctx, "voucher", func(ctx context.Context, lock *redlock.Lock) (err error) {
-		order, err = s.order(ctx, customer, lock.Token()) // ctx is cancelled if the lock is lost.
+		order, err = s.order(ctx, customer, lock) // ctx is cancelled if the lock is lost.
 		return err
 	})
 	return order, err
@@ -61,15 +56,14 @@ func (s *seller) lockAndOrder(ctx context.Context, customer int) (order int64, e
 
 // order returns the customer's existing order or creates one. Both the read and the write check the fencing token,
 // so a seller whose lock expired is rejected as soon as a newer holder has read the stock.
-func (s *seller) order(ctx context.Context, customer int, token uint64) (order int64, err error) {
+func (s *seller) order(ctx context.Context, customer int, lock fence.Holder) (order int64, err error) {
 	var stock int
-	err = s.db.QueryRowContext(ctx, `UPDATE voucher SET token = $1 WHERE id = 1 AND token <= $1 RETURNING stock`, token).Scan(&stock)
-	if err != nil {
-		return 0, fenced(err)
-	}
-	err = s.db.QueryRowContext(ctx, `SELECT id FROM orders WHERE customer = $1`, customer).Scan(&order)
+	err = s.fences.Tx(ctx, lock, func(tx *sql.Tx) error {
+		const query = `SELECT stock, coalesce((SELECT id FROM orders WHERE customer = $1), 0) FROM voucher WHERE id = 1`
+		return tx.QueryRowContext(ctx, query, customer).Scan(&stock, &order)
+	})
 	switch {
-	case !errors.Is(err, sql.ErrNoRows):
+	case err != nil || order != 0:
 		return order, err
 	case stock <= 0:
 		return 0, errSoldOut
@@ -77,29 +71,16 @@ func (s *seller) order(ctx context.Context, customer int, token uint64) (order i
 	if err := s.approve(ctx, customer); err != nil {
 		return 0, err
 	}
-	return s.write(ctx, customer, stock-1, token)
+	return s.write(ctx, customer, stock-1, lock)
 }
 
 // write inserts the order and updates the stock in one transaction, so a crash cannot leave a partial sale.
-func (s *seller) write(ctx context.Context, customer, stock int, token uint64) (order int64, err error) {
-	tx, err := s.db.BeginTx(ctx, nil)
-	if err != nil {
-		return 0, err
-	}
-	defer tx.Rollback() // no-op after Commit
-	err = tx.QueryRowContext(ctx, `UPDATE voucher SET stock = $1 WHERE id = 1 AND token <= $2 RETURNING stock`, stock, token).Scan(&stock)
-	if err != nil {
-		return 0, fenced(err)
-	}
-	if err := tx.QueryRowContext(ctx, `INSERT INTO orders (customer) VALUES ($1) RETURNING id`, customer).Scan(&order); err != nil {
-		return 0, err
-	}
-	return order, tx.Commit()
-}
-
-func fenced(err error) error {
-	if errors.Is(err, sql.ErrNoRows) {
-		return errStale
-	}
-	return err
+func (s *seller) write(ctx context.Context, customer, stock int, lock fence.Holder) (order int64, err error) {
+	err = s.fences.Tx(ctx, lock, func(tx *sql.Tx) error {
+		if _, err := tx.ExecContext(ctx, `UPDATE voucher SET stock = $1 WHERE id = 1`, stock); err != nil {
+			return err
+		}
+		return tx.QueryRowContext(ctx, `INSERT INTO orders (customer) VALUES ($1) RETURNING id`, customer).Scan(&order)
+	})
+	return order, err
 }

@@ -6,14 +6,11 @@ import (
 	"log"
 	"time"
 
+	"github.com/quorumlock/redlock/fence"
 	"github.com/quorumlock/redlock/leader"
 )
 
-// schema is idempotent, so it can be applied on every startup.
-const schema = `
-	CREATE TABLE IF NOT EXISTS journal (n INTEGER PRIMARY KEY, term BIGINT NOT NULL);
-	CREATE TABLE IF NOT EXISTS fence (token BIGINT NOT NULL, writes BIGINT NOT NULL);
-	INSERT INTO fence SELECT 0, 0 WHERE NOT EXISTS (SELECT * FROM fence)`
+const schema = `CREATE TABLE journal (n INTEGER PRIMARY KEY, term BIGINT NOT NULL)`
 
 // cooldown is how long a candidate waits after its term before campaigning again. Without it, a failure that
 // affects every host, such as a database outage, would cause hundreds of elections per second.
@@ -21,9 +18,9 @@ const cooldown = time.Second
 
 // campaign takes part in the election until ctx is cancelled, and calls work whenever it is elected. It resigns
 // when work returns, so that another candidate can take over immediately.
-func campaign(ctx context.Context, e *leader.Election, work func(ctx context.Context, term uint64) error) error {
+func campaign(ctx context.Context, e *leader.Election, work func(ctx context.Context, term *leader.Term) error) error {
 	return e.RunGracefully(ctx, leader.Callbacks{OnStartedLeading: func(leading context.Context, term *leader.Term) {
-		if err := work(leading, term.Token()); err != nil && leading.Err() == nil {
+		if err := work(leading, term); err != nil && leading.Err() == nil {
 			log.Print("resigning: ", err)
 		}
 		_ = term.Resign(ctx) // On failure, the lock is already lost or expires after its TTL.
@@ -34,19 +31,10 @@ func campaign(ctx context.Context, e *leader.Election, work func(ctx context.Con
 	}})
 }
 
-// write appends to the journal unless a newer leader has already written. The token check and the insert must share
-// a transaction, because leadership could change between two transactions.
-func write(ctx context.Context, db *sql.DB, term uint64) error {
-	tx, err := db.BeginTx(ctx, nil)
-	if err != nil {
+// write appends to the journal, or returns fence.ErrStale if the term is over.
+func write(ctx context.Context, fences *fence.Table, term *leader.Term) error {
+	return fences.Tx(ctx, term, func(tx *sql.Tx) error {
+		_, err := tx.ExecContext(ctx, `INSERT INTO journal (term) VALUES ($1)`, term.Token())
 		return err
-	}
-	defer tx.Rollback() // no-op after Commit
-	if err := leader.FenceSQL(ctx, tx, "fence", term); err != nil {
-		return err
-	}
-	if _, err := tx.ExecContext(ctx, `INSERT INTO journal (term) VALUES ($1)`, term); err != nil {
-		return err
-	}
-	return tx.Commit()
+	})
 }

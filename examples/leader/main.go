@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"github.com/quorumlock/redlock/examples/internal/stage"
+	"github.com/quorumlock/redlock/fence"
 	"github.com/quorumlock/redlock/leader"
 )
 
@@ -22,8 +23,8 @@ func scenario(ctx context.Context, s *stage.Stage) error {
 	successorWrote, done := make(chan error), make(chan error)
 	for _, name := range []string{"host-a", "host-b", "host-c"} {
 		host := s.Host()
-		work := func(leading context.Context, term uint64) error {
-			fmt.Println(name, "is elected with token", term)
+		work := func(leading context.Context, term *leader.Term) error {
+			fmt.Println(name, "is elected with token", term.Token())
 			switch terms.Add(1) {
 			case 1:
 				fmt.Println(name, "crashes")
@@ -33,10 +34,10 @@ func scenario(ctx context.Context, s *stage.Stage) error {
 			case 3:
 				fmt.Println(name, "is suspended just before writing")
 				host.Disconnect()
-				cancel(errors.Join(<-successorWrote, write(ctx, s.DB, term)))
+				cancel(errors.Join(<-successorWrote, write(ctx, s.Fences, term)))
 			case 4:
 				fmt.Println(name, "writes")
-				successorWrote <- write(ctx, s.DB, term)
+				successorWrote <- write(ctx, s.Fences, term)
 			}
 			<-leading.Done()
 			return nil
@@ -46,9 +47,9 @@ func scenario(ctx context.Context, s *stage.Stage) error {
 	if err := errors.Join(<-done, <-done, <-done); err != nil {
 		return err
 	}
-	if late := context.Cause(ctx); !errors.Is(late, leader.ErrDeposed) {
+	if late := context.Cause(ctx); !errors.Is(late, fence.ErrStale) {
 		return fmt.Errorf("the suspended leader's write was not rejected: %w", late)
 	}
-	fmt.Println("=> the suspended leader resumes, and its write is rejected:", leader.ErrDeposed)
+	fmt.Println("=> the suspended leader resumes, and its write is rejected:", fence.ErrStale)
 	return nil
 }

@@ -25,7 +25,7 @@ func checkCooldown(ctx context.Context, s *stage.Stage) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var began []time.Time
-	err := campaign(ctx, leader.New(s.Host().Locker, "office", "a"), func(context.Context, uint64) error {
+	err := campaign(ctx, leader.New(s.Host().Locker, "office", "a"), func(context.Context, *leader.Term) error {
 		began = append(began, time.Now())
 		if len(began) == 2 {
 			cancel()

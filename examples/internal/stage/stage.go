@@ -14,6 +14,7 @@ import (
 	"github.com/redis/go-redis/v9/logging"
 	_ "modernc.org/sqlite" // a SQL database in pure Go
 
+	"github.com/quorumlock/redlock/fence"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -25,9 +26,10 @@ func init() { logging.Disable() } // Suppress go-redis logs about unreachable no
 
 // Stage is the environment in which an example runs.
 type Stage struct {
-	Nodes *redlocktest.Fleet
-	DB    *sql.DB
-	hosts []*Host
+	Nodes  *redlocktest.Fleet
+	DB     *sql.DB
+	Fences *fence.Table
+	hosts  []*Host
 }
 
 // Main calls Run and exits with status 1 if it fails.
@@ -45,7 +47,11 @@ func Run(schema string, scenario func(context.Context, *Stage) error) error {
 	db := must(sql.Open("sqlite", "file:"+filepath.Join(dir, "db")+"?_pragma=busy_timeout(20000)"))
 	defer db.Close()
 	must(db.Exec(schema))
-	s := &Stage{Nodes: must(redlocktest.Start(5)), DB: db}
+	fences := must(fence.New(db, fence.SQLite))
+	if err := fences.Create(ctx); err != nil {
+		return err
+	}
+	s := &Stage{Nodes: must(redlocktest.Start(5)), DB: db, Fences: fences}
 	defer s.close()
 
 	// Skipping the quarantine is safe because the nodes were never used. Bootstrap is a one-time operator action. Do
