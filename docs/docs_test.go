@@ -132,7 +132,7 @@ func TestGoBlocksCompile(t *testing.T) {
 var implicitImports = []string{
 	"context", "errors", "fmt", "net/http", "log", "os", "log/slog", "strings", "testing", "time", "crypto/tls",
 	"github.com/quorumlock/redlock/groups", "github.com/quorumlock/redlock/multilock", "github.com/quorumlock/redlock/redlock",
-	"github.com/quorumlock/redlock/redlocktest", "github.com/redis/go-redis/v9",
+	"github.com/quorumlock/redlock/leader", "github.com/quorumlock/redlock/redlocktest", "github.com/redis/go-redis/v9",
 }
 
 // wrapFragment adds the imports that a code fragment needs. It wraps bare statements in a function whose parameters are

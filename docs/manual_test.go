@@ -9,7 +9,8 @@ import (
 func TestExcerptsAreTested(t *testing.T) {
 	withoutTabs := strings.NewReplacer("\t", "").Replace
 	var tested strings.Builder
-	for _, file := range append(mustGlob(t, "redlock/example_*_test.go"), "examples/schedulers/recipes.go") {
+	otherFiles := []string{"examples/schedulers/recipes.go", "internal/test/programs/fencing/excerpts_test.go"}
+	for _, file := range append(mustGlob(t, "redlock/example_*_test.go"), otherFiles...) {
 		tested.WriteString(withoutTabs(mustReadFile(t, file)))
 	}
 	for _, b := range mustFindCodeBlocks(t, "golang") {

@@ -21,15 +21,21 @@ var errZeroToken = errors.New("leader: the token is 0, which is not a valid fenc
 // written. Call it at the start of each transaction with the term's fencing token. Roll back the transaction on any
 // error. On ErrDeposed, also stop acting as the leader. For pgx, use [FencePgx].
 //
-// Each election requires its own table, initialized with one row. The following statements create the table and are
-// safe to run on every startup:
+// For new code, prefer package [github.com/quorumlock/redlock/fence], in which one table serves all lock names.
 //
-//	CREATE TABLE IF NOT EXISTS indexer_term (token BIGINT NOT NULL, writes BIGINT NOT NULL);
-//	INSERT INTO indexer_term SELECT 0, 0 WHERE NOT EXISTS (SELECT * FROM indexer_term);
+// A FenceSQL table serves one lock name, so each election requires its own table, initialized with one row:
+//
+//	CREATE TABLE IF NOT EXISTS indexer_term (token BIGINT NOT NULL, writes BIGINT NOT NULL, id INT PRIMARY KEY DEFAULT 1);
+//	INSERT INTO indexer_term (token, writes) SELECT 0, 0 WHERE NOT EXISTS (SELECT * FROM indexer_term);
+//
+// These statements can be repeated, but may fail if several hosts run them concurrently. Run them in a migration, or
+// at the start of each term, when only the leader does.
 //
 // The table's rows remain locked until the transaction ends. This serializes all transactions that use the table,
 // whether they belong to the same leader or to different leaders. At isolation levels above READ COMMITTED, PostgreSQL
-// aborts the waiting transaction with a serialization error; retry the transaction in that case.
+// aborts the waiting transaction with a serialization error; retry the transaction in that case. A leader that is
+// suspended inside its transaction blocks its successor, so limit idle transactions on the server as described in
+// docs/guide.md.
 //
 // If the table has multiple rows, the highest token is used, and NULL is treated as 0. An empty table results in an
 // error other than ErrDeposed.
@@ -54,7 +60,8 @@ type PgxTx[Tag, Row any] interface {
 	Commit(ctx context.Context) error
 }
 
-// FencePgx is like [FenceSQL], but accepts a pgx.Tx. The type parameters are inferred:
+// FencePgx is like [FenceSQL], but accepts a pgx.Tx. Its table also serves one lock name. The type parameters are
+// inferred:
 //
 //	err := leader.FencePgx(ctx, tx, "indexer_term", term.Token())
 func FencePgx[Tag interface{ RowsAffected() int64 }, Row interface{ Scan(...any) error }](

@@ -14,7 +14,7 @@ import (
 	"github.com/quorumlock/redlock/leader"
 )
 
-// These tests check how a SQL fence handles each database result. examples/leader uses a real database.
+// These tests check how a SQL fence handles each database result. internal/test/programs/fencing uses real databases.
 
 var errDatabase = errors.New("could not serialize access")
 

@@ -104,8 +104,9 @@
 // it resumes. No distributed lock can prevent this, but the data store can reject the stale write.
 //
 // For this purpose, [Lock.Token] returns a fencing token: a number greater than the token of every earlier lock with
-// the same name. Include the token in each write, and have the data store reject any token lower than the highest it
-// has seen.
+// the same name. Package [github.com/quorumlock/redlock/fence] checks the token in a SQL transaction. For another data
+// store, include the token in each read and write, and have the store reject any token lower than the highest it has
+// seen.
 //
 // # Errors
 //

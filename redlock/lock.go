@@ -76,8 +76,8 @@ func (lock *Lock) Value() string {
 }
 
 // Token returns the lock's fencing token, which is greater than the token of every earlier lock with the same name.
-// Include the token in each write, and have the data store reject any token lower than the highest it has seen. This
-// blocks writes from a holder that was paused and has not yet detected that its lock was lost.
+// A data store that rejects any token lower than the highest it has seen blocks writes from a holder that was paused and
+// has not yet detected that its lock was lost. Package [github.com/quorumlock/redlock/fence] does this for SQL databases.
 //
 // With [WithoutFencing], Token returns 0. With [WithoutRestartGuard], tokens may decrease after a node loses its token
 // counters.

@@ -105,7 +105,8 @@ func WithoutFencing() Option {
 // Redis Cluster, a Ring, and proxies such as twemproxy.
 //
 // In this mode, a restart, failover or eviction can allow two clients to hold the same lock until the first holder's
-// next renewal fails. Locks have no fencing tokens, so the fencing helpers in package leader reject them.
+// next renewal fails. Locks have no fencing tokens, so package fence and the fencing helpers in package leader
+// reject them.
 //
 // The lock name is used as the key, even on a Redis Cluster. On a cluster, best-effort locks are therefore mutually
 // exclusive with redsync and redislock locks, but not with locks that use cluster voters (see [NewCluster]).

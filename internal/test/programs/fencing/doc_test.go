@@ -1,0 +1,7 @@
+// Package fencing_test tests package fence, the SQL fences of package leader and the manual's SQL on real databases.
+// On Linux, the tests start their own PostgreSQL and MariaDB servers on loopback, from the distribution's packages:
+//
+//	go -C internal/test/programs test ./fencing
+//
+// A test skips if its server is not installed, or fails if REDLOCK_TEST_REQUIRE contains "postgres" or "mariadb".
+package fencing_test

@@ -1,0 +1,118 @@
+//go:build linux
+
+package fencing_test
+
+// The README and the guide quote the Go code in this file. Package docs checks that the quotations match.
+
+import (
+	"context"
+	"database/sql"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/jackc/pgx/v5/stdlib"
+	"gorm.io/gorm"
+
+	"github.com/quorumlock/redlock/fence"
+	"github.com/quorumlock/redlock/internal/test/require"
+	"github.com/quorumlock/redlock/redlock"
+)
+
+const addToBalance = "UPDATE account SET balance = balance + 100 WHERE id = 1"
+
+// application contains the quoted code.
+type application struct {
+	locker *redlock.Locker
+	fences *fence.Table
+}
+
+func (a *application) setUp(ctx context.Context, db *sql.DB) error {
+	fences, err := fence.New(db, fence.PostgreSQL) // or fence.MySQL (also for MariaDB), or fence.SQLite
+	if err != nil {
+		return err
+	}
+	if err := fences.Create(ctx); err != nil { // or put fences.Schema() in a migration
+		return err
+	}
+	a.fences = fences
+	return nil
+}
+
+func shipOrder(ctx context.Context, locker *redlock.Locker, fences *fence.Table) error {
+	ship := func(_ context.Context, tx *sql.Tx) error { return deposit(tx) }
+	err := locker.Do(ctx, "orders/42", func(ctx context.Context, lock *redlock.Lock) error {
+		return fences.Tx(ctx, lock, func(tx *sql.Tx) error { return ship(ctx, tx) })
+	})
+	return err
+}
+
+func creditAccount(ctx context.Context, locker *redlock.Locker, fences *fence.Table) error {
+	err := locker.Do(ctx, "account/1", func(ctx context.Context, lock *redlock.Lock) error {
+		return fences.Tx(ctx, lock, func(tx *sql.Tx) error {
+			var balance int64
+			if err := tx.QueryRowContext(ctx, "SELECT balance FROM account WHERE id = 1").Scan(&balance); err != nil {
+				return err
+			}
+			_, err := tx.ExecContext(ctx, "UPDATE account SET balance = $1 WHERE id = 1", balance+100)
+			return err
+		})
+	})
+	return err
+}
+
+func TestTxExcerpts(t *testing.T) {
+	db := postgres.newDatabase(t)
+	app := application{locker: newLocker(t)}
+	require.NoError(t, app.setUp(t.Context(), db.DB))
+	require.NoError(t, shipOrder(t.Context(), app.locker, app.fences))
+	require.NoError(t, creditAccount(t.Context(), app.locker, app.fences))
+	db.requireBalance(t, 200)
+	require.ErrorIs(t, app.fences.Tx(t.Context(), fence.Remote("account/1", 1), deposit), fence.ErrStale)
+}
+
+func shipWithGORM(ctx context.Context, orm *gorm.DB, fences *fence.Table, lock fence.Holder) error {
+	ship := func(tx *gorm.DB) error { return tx.Exec(addToBalance).Error }
+	return orm.WithContext(ctx).Transaction(func(tx *gorm.DB) error {
+		if err := fences.Check(ctx, tx.Statement.ConnPool, lock); err != nil {
+			return err
+		}
+		return ship(tx)
+	})
+}
+
+func TestGORMExcerpt(t *testing.T) {
+	forEachServer(t, func(t *testing.T, db database) {
+		fences := db.mustCreateFences(t)
+		for _, prepareStatements := range []bool{false, true} {
+			orm := db.mustOpenGORM(t, prepareStatements)
+			require.NoError(t, shipWithGORM(t.Context(), orm, fences, newerHolder))
+			require.ErrorIs(t, shipWithGORM(t.Context(), orm, fences, olderHolder), fence.ErrStale)
+		}
+		db.requireBalance(t, 200)
+	})
+}
+
+func shipWithPgx(ctx context.Context, pool *pgxpool.Pool, fences *fence.Table, lock fence.Holder) error {
+	ship := func(tx pgx.Tx) error {
+		_, err := tx.Exec(ctx, addToBalance)
+		return err
+	}
+	return pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) error {
+		if err := fence.CheckPgx(ctx, fences, tx, lock); err != nil {
+			return err
+		}
+		return ship(tx)
+	})
+}
+
+func TestPgxExcerpt(t *testing.T) {
+	db := postgres.newDatabase(t)
+	pool := db.mustOpenPgx(t)
+	var app application
+	require.NoError(t, app.setUp(t.Context(), stdlib.OpenDBFromPool(pool)))
+	require.NoError(t, shipWithPgx(t.Context(), pool, app.fences, newerHolder))
+	require.ErrorIs(t, shipWithPgx(t.Context(), pool, app.fences, olderHolder), fence.ErrStale)
+	require.ErrorIs(t, app.fences.Tx(t.Context(), olderHolder, deposit), fence.ErrStale)
+	db.requireBalance(t, 100)
+}

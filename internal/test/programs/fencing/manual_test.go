@@ -1,0 +1,163 @@
+//go:build linux
+
+package fencing_test
+
+// These tests read the SQL and the connection parameters from the manual, and execute them.
+
+import (
+	"database/sql"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/quorumlock/redlock/fence"
+	"github.com/quorumlock/redlock/internal/test/require"
+)
+
+const repositoryRoot = "../../../.."
+
+func mustReadFile(t *testing.T, path string) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(repositoryRoot, path))
+	require.NoError(t, err)
+	return string(text)
+}
+
+// mustQuote returns the first group of each match in a file of the repository. There must be at least one.
+func mustQuote(t *testing.T, path, pattern string) (quotations []string) {
+	t.Helper()
+	for _, match := range regexp.MustCompile(pattern).FindAllStringSubmatch(mustReadFile(t, path), -1) {
+		quotations = append(quotations, match[1])
+	}
+	if len(quotations) == 0 {
+		t.Fatalf("%s does not match %s", path, pattern)
+	}
+	return quotations
+}
+
+// referenceStatement returns the reference page's statement for a dialect that begins with the verb.
+func referenceStatement(t *testing.T, dialect fence.Dialect, verb string) string {
+	return mustQuote(t, "docs/reference.md", fmt.Sprintf("-- %s\n(%s [^;]*);", dialect, verb))[0]
+}
+
+// A new SQL block in the manual needs a test in this package.
+func TestEverySQLBlockIsAccountedFor(t *testing.T) {
+	tested := map[string]int{"docs/guide.md": 2, "docs/reference.md": 2, "docs/upgrading.md": 1}
+	pages, err := filepath.Glob(repositoryRoot + "/docs/*.md")
+	require.NoError(t, err)
+	for _, page := range pages {
+		path := "docs/" + filepath.Base(page)
+		require.Equal(t, "SQL blocks in "+path, strings.Count(mustReadFile(t, path), "```sql"), tested[path])
+	}
+}
+
+func TestDocumentedSchema(t *testing.T) {
+	forEachDatabase(t, func(t *testing.T, db database) {
+		documented := referenceStatement(t, db.dialect, "CREATE")
+		db.mustExec(t, documented)
+		fences, err := fence.New(db.DB, db.dialect)
+		require.NoError(t, err)
+		require.Equal(t, "the result of Schema", fences.Schema(), documented)
+		require.NoError(t, fences.Tx(t.Context(), fence.Remote("abc", 7), doNothing))
+
+		// Every release must find the rows of earlier releases. This is the SHA-256 test vector for "abc".
+		const hash = "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad"
+		require.Equal(t, "the token", db.mustQueryInt(t, "SELECT token FROM redlock_fences WHERE name_hash = '"+hash+"'"), 7)
+	})
+}
+
+// The documented DELETE removes only the rows that no transaction has used for 30 days.
+func TestDocumentedDeletion(t *testing.T) {
+	forEachDatabase(t, func(t *testing.T, db database) {
+		ctx, fences := t.Context(), db.mustCreateFences(t)
+		for _, name := range []string{"abandoned", "used again"} {
+			require.NoError(t, fences.Tx(ctx, fence.Remote(name, newerToken), doNothing))
+		}
+		db.mustExec(t, "UPDATE redlock_fences SET checked_at = '2020-01-01 00:00:00'")
+		for _, name := range []string{"used again", "new"} {
+			require.NoError(t, fences.Tx(ctx, fence.Remote(name, newerToken), doNothing))
+		}
+		db.mustExec(t, referenceStatement(t, db.dialect, "DELETE"))
+		for name, want := range map[string]error{"abandoned": nil, "used again": fence.ErrStale, "new": fence.ErrStale} {
+			require.ErrorIs(t, fences.Tx(ctx, fence.Remote(name, olderToken), doNothing), want)
+		}
+	})
+}
+
+func TestDeletionAtReadCommittedDoesNotBlockHolders(t *testing.T) {
+	forEachServer(t, func(t *testing.T, db database) {
+		ctx, fences := boundedContext(t), db.mustCreateFences(t)
+		require.NoError(t, fences.Tx(ctx, olderHolder, doNothing))
+		deletion, err := db.BeginTx(ctx, &sql.TxOptions{Isolation: sql.LevelReadCommitted})
+		require.NoError(t, err)
+		defer deletion.Rollback()
+		_, err = deletion.Exec(referenceStatement(t, db.dialect, "DELETE"))
+		require.NoError(t, err)
+		require.NoError(t, fences.Tx(ctx, newerHolder, doNothing))
+		require.NoError(t, fences.Tx(ctx, fence.Remote("new", newerToken), doNothing))
+	})
+}
+
+// The guide's statement for one lock per row is as safe as package fence.
+func TestDocumentedRowFence(t *testing.T) {
+	forEachDatabase(t, func(t *testing.T, db database) {
+		db.mustExec(t, mustQuote(t, "docs/guide.md", `(?m)^(ALTER TABLE account .*);`)...)
+		statement := mustQuote(t, "docs/guide.md", `(?m)^(UPDATE account .*);`)[0]
+		if db.dialect == fence.PostgreSQL {
+			for _, placeholder := range []string{"$1", "$2", "$3"} {
+				statement = strings.Replace(statement, "?", placeholder, 1)
+			}
+		}
+		for _, level := range db.isolationLevels() {
+			run := func(token uint64, fn func(*sql.Tx) error) error {
+				return db.inTransaction(t.Context(), level, func(tx *sql.Tx) error {
+					result, err := tx.Exec(statement, token, 1, token)
+					if err != nil {
+						return err
+					}
+					if rows, _ := result.RowsAffected(); rows == 0 {
+						return fence.ErrStale
+					}
+					return fn(tx)
+				})
+			}
+			require.NoError(t, run(1, doNothing))
+			require.NoError(t, run(1, doNothing)) // An unchanged token must count as an affected row.
+			requireSafeUnderContention(t, db, run)
+			db.mustExec(t, "UPDATE account SET token = 0")
+		}
+	})
+}
+
+// Each documented parameter ends the transaction of a suspended holder. The test shortens the limits from 10 s to 1 s.
+func TestDocumentedTimeouts(t *testing.T) {
+	for name, c := range map[string]struct {
+		server *server
+		// pendingQuery has a result that the holder does not read, or is empty.
+		pendingQuery string
+	}{
+		"idle_in_transaction_session_timeout": {server: postgres},
+		"tcp_user_timeout":                    {postgres, "SELECT repeat('x', 1000) FROM generate_series(1, 100000)"},
+		"idle_transaction_timeout":            {server: mariaDB},
+		"wait_timeout":                        {server: mariaDB},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			parameter := mustQuote(t, "docs/guide.md", "\\| `("+name+"=10s?)` \\|")[0]
+			db := c.server.newDatabase(t)
+			fences := db.mustCreateFences(t)
+			suspended := db.open(t, strings.Replace(parameter, "=10", "=1", 1)).mustBegin(t)
+			require.NoError(t, fences.Check(t.Context(), suspended, olderHolder))
+			if c.pendingQuery != "" {
+				rows, err := suspended.Query(c.pendingQuery)
+				require.NoError(t, err)
+				defer rows.Close()
+			}
+			require.NoError(t, fences.Tx(boundedContext(t), newerHolder, deposit))
+			require.Equal(t, "the suspended transaction failed", suspended.Commit() != nil, true)
+		})
+	}
+}
