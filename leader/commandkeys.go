@@ -29,7 +29,7 @@ func commandKeys(command []any) []string {
 func keyArguments(name string, args []any) []any {
 	switch name {
 	case "CLUSTER", "COMMAND", "ECHO", "FLUSHALL", "FLUSHDB", "INFO", "KEYS", "LOLWUT", "PING", "PUBLISH", "PUBSUB",
-		"SCAN", "SELECT", "SLOWLOG", "SPUBLISH", "SWAPDB", "WAIT", "WAITAOF":
+		"SCAN", "SELECT", "SLOWLOG", "SPUBLISH", "SWAPDB", "TRIMSLOTS", "WAIT", "WAITAOF":
 		return nil
 	case "DEL", "EXISTS", "MGET", "PFCOUNT", "PFMERGE", "SDIFF", "SDIFFSTORE", "SINTER", "SINTERSTORE", "SUNION",
 		"SUNIONSTORE", "TOUCH", "UNLINK":
