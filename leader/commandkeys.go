@@ -6,6 +6,7 @@ package leader
 import (
 	"encoding"
 	"fmt"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -56,11 +57,11 @@ func keyArguments(name string, args []any) []any {
 	case "ZDIFFSTORE", "ZINTERSTORE", "ZUNIONSTORE":
 		return slices.Concat(args[:1], countedKeys(args[1:]))
 	case "SORT":
-		return slices.Concat(args[:1], firstN(afterKeyword(args, 1, "STORE"), 1))
+		return slices.Concat(args[:1], destinationKeys(args, 1))
 	case "GEORADIUS":
-		return slices.Concat(args[:1], firstN(afterKeyword(args, 5, "STORE", "STOREDIST"), 1))
+		return slices.Concat(args[:1], destinationKeys(args, 5))
 	case "GEORADIUSBYMEMBER":
-		return slices.Concat(args[:1], firstN(afterKeyword(args, 4, "STORE", "STOREDIST"), 1))
+		return slices.Concat(args[:1], destinationKeys(args, 4))
 	case "XREAD":
 		return firstHalf(afterKeyword(args, 0, "STREAMS"))
 	case "XREADGROUP":
@@ -95,15 +96,31 @@ func countedKeys(args []any) []any {
 	return firstN(args[1:], argumentCount(args[0]))
 }
 
-// afterKeyword returns the arguments that follow the first of the keywords. The search begins at index start, because
-// the arguments before it are the application's data and may look like a keyword.
-func afterKeyword(args []any, start int, keywords ...string) []any {
+// afterKeyword returns the arguments that follow a keyword. The search begins at index start, because the arguments
+// before it are the application's data and may look like the keyword.
+func afterKeyword(args []any, start int, keyword string) []any {
 	for i := start; i < len(args); i++ {
-		if slices.Contains(keywords, strings.ToUpper(argumentText(args[i]))) {
+		if strings.EqualFold(argumentText(args[i]), keyword) {
 			return args[i+1:]
 		}
 	}
 	return nil
+}
+
+// destinationKeys returns the key in which SORT or GEORADIUS stores its result, if any. The options begin at index
+// start, and the last destination replaces earlier ones.
+func destinationKeys(args []any, start int) []any {
+	var destination []any
+	for i := start; i+1 < len(args); i++ {
+		switch strings.ToUpper(argumentText(args[i])) {
+		case "STORE", "STOREDIST":
+			i++
+			destination = args[i : i+1]
+		case "BY", "GET":
+			i++ // The pattern may look like a keyword.
+		}
+	}
+	return destination
 }
 
 // argumentCount parses a number of keys, and returns 0 if it is invalid.
@@ -115,21 +132,19 @@ func argumentCount(argument any) int {
 	return max(count, 0)
 }
 
-// argumentText returns the text that go-redis sends for an argument, for the types that can serve as keys.
+// argumentText returns the text that go-redis sends for a string, a byte slice, an integer, a BinaryMarshaler or a
+// pointer to one of these. The text of other values, such as times, may differ, but they are not used as keys.
 func argumentText(argument any) string {
-	switch argument := argument.(type) {
-	case nil:
+	value := reflect.Indirect(reflect.ValueOf(argument))
+	if !value.IsValid() {
 		return ""
-	case []byte:
-		return string(argument)
-	case *string:
-		if argument == nil {
-			return ""
-		}
-		return *argument
-	case encoding.BinaryMarshaler:
-		data, _ := argument.MarshalBinary() // go-redis returns the error when it writes the command.
+	}
+	if marshaler, isMarshaler := argument.(encoding.BinaryMarshaler); isMarshaler {
+		data, _ := marshaler.MarshalBinary() // go-redis returns the error when it writes the command.
 		return string(data)
 	}
-	return fmt.Sprint(argument)
+	if value.Kind() == reflect.Slice && value.Type().Elem().Kind() == reflect.Uint8 {
+		return string(value.Bytes())
+	}
+	return fmt.Sprint(value)
 }

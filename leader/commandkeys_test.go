@@ -2,6 +2,7 @@ package leader
 
 import (
 	"fmt"
+	"net"
 	"net/netip"
 	"slices"
 	"strings"
@@ -31,6 +32,8 @@ var irregularCommands = []string{
 	"SINTERCARD 2 k1 k2 LIMIT 1",
 	"SORT k1 ALPHA",
 	"SORT k1 LIMIT 0 1 STORE k2",
+	"SORT k1 BY store STORE k2",
+	"SORT k1 STORE k3 STORE k2",
 	"SORT_RO k1 ALPHA",
 	"XGROUP CREATE k1 group 0",
 	"XINFO STREAM k1 FULL",
@@ -132,7 +135,10 @@ func TestCommandKeysOfMalformedCommands(t *testing.T) {
 func TestCommandKeysOfOtherTypes(t *testing.T) {
 	ctx := t.Context()
 	client := redlocktest.New(t, 1).Node(0).Client()
-	for _, key := range []any{"text", []byte("bytes"), new("pointer"), 42, uint64(43), netip.MustParseAddr("127.0.0.1")} {
+	for _, key := range []any{
+		"text", []byte("bytes"), new("pointer"), (*string)(nil), 42, uint64(43), new(44),
+		netip.MustParseAddr("127.0.0.1"), net.IP{127, 0, 0, 2},
+	} {
 		command := []any{[]byte("set"), key, "found"}
 		require.NoError(t, client.Do(ctx, command...).Err())
 		require.Equal(t, fmt.Sprintf("the value of the %T key", key), client.Get(ctx, commandKeys(command)[0]).Val(), "found")

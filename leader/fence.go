@@ -29,7 +29,7 @@ var errZeroToken = errors.New("leader: the token is 0, which is not a valid fenc
 //	INSERT INTO indexer_term (token, writes) SELECT 0, 0 WHERE NOT EXISTS (SELECT * FROM indexer_term);
 //
 // These statements can be repeated, but may fail if several hosts run them concurrently. Run them in a migration, or
-// at the start of each term, when only the leader does.
+// at the start of each term, so that only the leader runs them.
 //
 // The table's rows remain locked until the transaction ends. This serializes all transactions that use the table,
 // whether they belong to the same leader or to different leaders. At isolation levels above READ COMMITTED, PostgreSQL

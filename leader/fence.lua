@@ -1,7 +1,7 @@
 -- Execute one command for a leader, unless a later leader has used the same KEYS[1].
 -- KEYS[1]  the largest token so far; absent before the first
 -- KEYS[2…] the keys of the command, declared only so that a cluster checks where they are
--- ARGV[1]  the token of this leader
+-- ARGV[1]  the token of this leader, or empty to only compare KEYS[1] with ARGV[2]
 -- ARGV[2]  what the client expects KEYS[1] to be, since one of its hooks may rewrite keys
 -- ARGV[3…] the command
 -- Reply    the reply of the command, or one of these errors:
@@ -149,6 +149,9 @@ end
 local token, expectedKey = ARGV[1], ARGV[2]
 if KEYS[1] ~= expectedKey then
   return redis.error_reply('PREFIXED <' .. string.sub(KEYS[1], 1, -#expectedKey - 1) .. '>')
+end
+if token == '' then
+  return false
 end
 local largestToken = redis.call('GET', KEYS[1]) or ''
 if #largestToken > #token or (#largestToken == #token and largestToken > token) then

@@ -30,16 +30,32 @@ type fencedCommand struct {
 	hookPrefix string
 }
 
-// run sends the script, unless the command would use the wrong keys.
+var errDifferentShards = errors.New("the Ring stores a key of the command and the fence key on different shards")
+
+// run sends the script, and sends it again if a hook turns out to add a prefix.
 func (c fencedCommand) run(ctx context.Context) *redis.Cmd {
-	// A standalone client needs no declared keys. Declaring a key would require permission to both read and write it.
-	_, isStandalone := c.client.(*redis.Client)
+	result := c.send(ctx)
+	err := result.Err()
+	if errors.Is(err, errDifferentShards) || redis.HasErrorPrefix(err, "TRYAGAIN") {
+		// An unknown prefix can cause these errors before the script runs. Without a token, the script only reports it.
+		err = fenceScript.Run(ctx, c.client, []string{c.fenceKey}, "", c.fenceKey).Err()
+	}
+	prefix, isPrefixed := reportedPrefix(err)
+	if !isPrefixed {
+		return result
+	}
+	c.hookPrefix = prefix
+	return c.send(ctx)
+}
+
+// send sends the script, unless the command would use the wrong keys.
+func (c fencedCommand) send(ctx context.Context) *redis.Cmd {
 	declaredKeys := []string{c.fenceKey}
 	for _, key := range commandKeys(c.command) {
 		if err := c.checkKey(key); err != nil {
 			return redis.NewCmdResult(nil, fmt.Errorf("leader: the command was not executed because %w", err))
 		}
-		if !isStandalone {
+		if c.mayUseCluster() {
 			// During a slot migration, a cluster runs a script only on a server that stores all its declared keys.
 			declaredKeys = append(declaredKeys, strings.TrimPrefix(key, c.hookPrefix))
 		}
@@ -51,6 +67,16 @@ func (c fencedCommand) run(ctx context.Context) *redis.Cmd {
 
 func (c fencedCommand) storedFenceKey() string { return c.hookPrefix + c.fenceKey }
 
+// mayUseCluster reports whether the client may follow a cluster's redirections. Other clients do not declare the
+// command's keys, because an ACL must allow both reading and writing a declared key.
+func (c fencedCommand) mayUseCluster() bool {
+	switch c.client.(type) {
+	case *redis.Client, *redis.Conn, ring:
+		return false
+	}
+	return true
+}
+
 // ring is the subset of *redis.Ring that locates keys.
 type ring interface {
 	GetShardClientForKey(key string) (*redis.Client, error)
@@ -61,7 +87,7 @@ type ring interface {
 func (c fencedCommand) checkKey(key string) error {
 	if !strings.HasPrefix(key, c.hookPrefix) {
 		return fmt.Errorf("a hook adds the prefix %q to keys, but cannot see the command's key %.100q:"+
-			" add the prefix to that key", c.hookPrefix, key)
+			" add the prefix to that key, and move any data that is stored under the name without it", c.hookPrefix, key)
 	}
 	shards, isRing := c.client.(ring)
 	if !isRing {
@@ -73,8 +99,8 @@ func (c fencedCommand) checkKey(key string) error {
 		return fmt.Errorf("the Ring has no shard for it: %w", err)
 	}
 	if keyShard != fenceShard {
-		return fmt.Errorf("the Ring stores the keys %.100q and %.100q on different shards:"+
-			" give them the same hash tag, as in {indexer}:term and {indexer}:at", c.fenceKey, key)
+		return fmt.Errorf("%w: give %.100q the hash tag of %.100q (as in {indexer:term}:at for indexer:term),"+
+			" and move any existing data to the new key", errDifferentShards, key, c.fenceKey)
 	}
 	return nil
 }

@@ -59,6 +59,34 @@ func TestFenceRedisDuringSlotMigration(t *testing.T) {
 	})
 }
 
+// A migration does not interrupt FenceRedis while all its keys are on one server, even with a hook.
+func TestFenceRedisContinuesDuringSlotMigration(t *testing.T) {
+	cluster := redlocktest.NewCluster(t, 3)
+	ctx := t.Context()
+	for _, prefix := range []string{"", "shop:"} {
+		client := redis.NewClusterClient(cluster.Options())
+		defer client.Close()
+		client.AddHook(addPrefix(prefix))
+		tag := fmt.Sprintf("{%q}", prefix)
+		requireBalance := func(want int64) {
+			t.Helper()
+			balance, err := leader.FenceRedis(ctx, client, tag+"fence", newerToken, "INCRBY", prefix+tag+"balance", 5).Int64()
+			require.NoError(t, err)
+			require.Equal(t, "the balance", balance, want)
+			require.ErrorIs(t, leader.FenceRedis(ctx, client, tag+"fence", olderToken, "DEL", prefix+tag+"balance").Err(), leader.ErrDeposed)
+		}
+		requireBalance(5)
+		slot := int(client.ClusterKeySlot(ctx, tag).Val())
+		move, err := cluster.BeginMove(slot, cluster.MasterOf((slot+8192)%16384))
+		require.NoError(t, err)
+		requireBalance(10)
+		require.NoError(t, move.MoveKeys(prefix+tag+"fence", prefix+tag+"balance"))
+		requireBalance(15)
+		require.NoError(t, move.Finish())
+		requireBalance(20)
+	}
+}
+
 // FenceRedis rejects a pipeline in a way that even a caller that checks only Exec notices.
 func TestFenceRedisRejectsPipelines(t *testing.T) {
 	ctx, client := t.Context(), newFenceFixture(t).client
@@ -74,6 +102,9 @@ func TestFenceRedisRejectsPipelines(t *testing.T) {
 		require.ErrorContains(t, leader.FenceRedis(ctx, pipeline, "term", token, "SET", "balance", 100).Err(), "pass the client")
 		_, err = pipeline.Exec(ctx)
 		require.ErrorContains(t, err, "cannot-protect-a-pipeline")
+
+		wrapped := struct{ redis.Cmdable }{client.TxPipeline()}
+		require.ErrorContains(t, leader.FenceRedis(ctx, wrapped, "term", token, "SET", "balance", 100).Err(), "pass the client")
 	}
 	require.Equal(t, "payouts", client.LLen(ctx, "payouts").Val(), 0)
 	require.Equal(t, "balance", client.Get(ctx, "balance").Val(), "200")
@@ -83,7 +114,7 @@ func TestFenceRedisRejectsPipelines(t *testing.T) {
 func TestFenceRedisOnRing(t *testing.T) {
 	fleet := redlocktest.New(t, 2)
 	ctx := t.Context()
-	for _, prefix := range []string{"", "shop:"} {
+	for _, prefix := range []string{"", "shop:", "{shop}:"} {
 		ring := redis.NewRing(&redis.RingOptions{Addrs: map[string]string{"a": fleet.Node(0).Addr(), "b": fleet.Node(1).Addr()}})
 		defer ring.Close()
 		ring.AddHook(addPrefix(prefix))
@@ -106,9 +137,26 @@ func TestFenceRedisOnRing(t *testing.T) {
 				require.Equal(t, prefix+key, ring.Get(ctx, key).Val(), want)
 			}
 		}
-		if rejected == 0 || rejected == writes {
+		canSpanShards := !strings.Contains(prefix, "{")
+		if (rejected > 0) != canSpanShards || rejected == writes {
 			t.Errorf("prefix %q: %d of %d untagged writes were rejected, want only those that span shards", prefix, rejected, writes)
 		}
+	}
+}
+
+// An existing fence key without a hash tag keeps its token if the command's keys use that key as their tag.
+func TestFenceKeyServesAsHashTag(t *testing.T) {
+	fleet := redlocktest.New(t, 2)
+	ctx := t.Context()
+	ring := redis.NewRing(&redis.RingOptions{Addrs: map[string]string{"a": fleet.Node(0).Addr(), "b": fleet.Node(1).Addr()}})
+	defer ring.Close()
+	for i := range 20 {
+		fenceKey := fmt.Sprint("term:", i)
+		key := "{" + fenceKey + "}:at"
+		require.NoError(t, ring.Set(ctx, fenceKey, newerToken, 0).Err())
+		require.ErrorIs(t, leader.FenceRedis(ctx, ring, fenceKey, olderToken, "SET", key, "stale").Err(), leader.ErrDeposed)
+		require.NoError(t, leader.FenceRedis(ctx, ring, fenceKey, newerToken, "SET", key, "done").Err())
+		require.Equal(t, key, ring.Get(ctx, key).Val(), "done")
 	}
 }
 
@@ -139,7 +187,7 @@ func TestFenceRedisWithPrefixHook(t *testing.T) {
 	require.ErrorContains(t, leader.FenceRedis(ctx, client, "term", newerToken, "SET", "a", 1).Err(), "a hook rewrites keys")
 }
 
-// On a standalone server, FenceRedis needs only the key permissions that the command itself needs.
+// On standalone servers, FenceRedis needs only the key permissions that the command itself needs.
 func TestFenceRedisWithReadOnlyKey(t *testing.T) {
 	redlocktest.RequireServer(t)
 	ctx := t.Context()
@@ -151,9 +199,13 @@ func TestFenceRedisWithReadOnlyKey(t *testing.T) {
 	options.Username, options.Password = "app", "secret"
 	client := redis.NewClient(options)
 	defer client.Close()
+	ring := redis.NewRing(&redis.RingOptions{Addrs: map[string]string{"a": server.Addr()}, Username: "app", Password: "secret"})
+	defer ring.Close()
 
-	require.NoError(t, leader.FenceRedis(ctx, client, "term", newerToken, "COPY", "source", "copy").Err())
-	require.Equal(t, "the copy", client.Get(ctx, "copy").Val(), "text")
+	for _, through := range []redis.Cmdable{client, ring} {
+		require.NoError(t, leader.FenceRedis(ctx, through, "term", newerToken, "COPY", "source", "copy").Err())
+		require.Equal(t, "the copy", through.GetDel(ctx, "copy").Val(), "text")
+	}
 }
 
 // keyHook rewrites the keys of GET, EVAL and EVALSHA.

@@ -17,29 +17,40 @@ var ErrInexactReply = errors.New("leader: the command was executed, but its repl
 	" which a script would round: read the value without FenceRedis")
 
 var (
-	errPipeline = errors.New("leader: FenceRedis cannot protect a pipeline or transaction," +
+	errPipeline = errors.New("leader: FenceRedis cannot protect a Pipeline or TxPipeline," +
 		" whose other commands would be executed even for a stale leader: pass the client instead")
 	errRewrittenKey = errors.New("leader: the command was not executed because a hook rewrites keys" +
-		" other than by adding a fixed prefix: pass a client without that hook, and the rewritten keys")
+		" other than by adding a fixed prefix: use a client without that hook, and pass the keys as they are stored")
 )
 
 // FenceRedis atomically checks a fencing token and executes a Redis command. The highest token seen so far is stored in
-// key. If a newer leader has already used the same key, the command is not executed and the error is [ErrDeposed].
+// key, the fence key. If a newer leader has already used the same fence key, the command is not executed and the error
+// is [ErrDeposed].
 //
 //	err := leader.FenceRedis(ctx, client, "{indexer}:term", term.Token(), "SET", "{indexer}:at", 42).Err()
 //
-// A key serves one lock name: use a separate key for each election or exclusive lock. If a write depends on a read,
-// send the read through FenceRedis too, so that an earlier leader cannot write between the two.
+// A fence key serves one lock name, so use a separate one for each election or exclusive lock. If a write depends on a
+// read, send the read through FenceRedis too, so that an earlier leader cannot write between the two.
+//
+// The fence key has no expiry. If it is deleted or evicted, or a Ring replaces its shard, any token is accepted.
+//
+// As with any command, go-redis may resend the script after a connection error. The command can then be executed twice,
+// or ErrDeposed can follow its execution, so prefer idempotent commands such as SET.
+//
+// With Redis Cluster, a Ring or a sharding proxy, the command's keys must have the same hash tag as the fence key.
+// Without it, a write can reach the wrong server. FenceRedis cannot detect this behind a proxy, or if a Ring is wrapped,
+// is used through Watch, or has hooks on its individual shards.
 //
 // FenceRedis returns an error without executing the command in these cases:
 //
-//   - The client is a pipeline or transaction, whose other commands would be executed even for a stale leader. Its Exec
-//     fails too.
-//   - With Redis Cluster or a Ring, a key of the command is stored apart from key. Give them the same hash tag. A
-//     sharding proxy needs the hash tag too, but may not report its absence.
-//   - A cluster is migrating the hash slot, and neither server has all the keys. Retry after a TRYAGAIN error.
-//   - A hook prefixes keys, and a key of the command lacks that prefix. The hook sees only key, so add the prefix to the
-//     command's keys yourself. With such a hook, each call takes two round trips.
+//   - The client is a Pipeline or TxPipeline, whose other commands would be executed even for a stale leader. If you
+//     call Exec anyway, it returns an error too, but may execute the other commands.
+//   - A key of the command is in a different hash slot, or on a different shard of a Ring, than the fence key.
+//   - A cluster is migrating the hash slot, and only some of the keys have moved or a key does not exist yet. The error
+//     is TRYAGAIN. Retry until the migration has finished.
+//   - A hook prefixes keys, and a key of the command lacks that prefix. The hook sees only the fence key, so add the
+//     prefix to the command's keys yourself. Each call then takes two round trips. If a hook does anything other than
+//     add the same prefix to every key, use a client without that hook.
 //   - The command has 8,000 or more arguments, including its name, which a Lua script cannot pass on.
 //
 // For a module command other than JSON.MSET and TS.MADD, the first argument is taken to be the only key.
@@ -59,12 +70,11 @@ func FenceRedis(ctx context.Context, client redis.Scripter, key string, token ui
 	}
 	fenced := fencedCommand{client: client, fenceKey: key, token: token, command: command}
 	result := fenced.run(ctx)
-	if prefix, isPrefixed := reportedPrefix(result.Err()); isPrefixed {
-		fenced.hookPrefix = prefix
-		result = fenced.run(ctx)
-	}
 	err := result.Err()
 	switch {
+	case err == nil && result.Val() == nil:
+		// A nil reply would be redis.Nil, so the client is a wrapped pipeline that has only queued the script.
+		result.SetErr(errPipeline)
 	case err == nil:
 		if repliesWithIntegers(command) {
 			result.SetVal(parseIntegers(result.Val()))
