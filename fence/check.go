@@ -19,12 +19,15 @@ type SQLTx interface {
 // can. Pass a *sql.Tx or, with GORM, tx.Statement.ConnPool. For pgx, use [CheckPgx].
 //
 // Call Check before any other statement, because a read may fix a snapshot that lacks the previous holder's writes.
-// Do not call it in a nested transaction, because rolling back to a savepoint undoes the check. Check does not limit
-// how long the transaction may be idle, so configure that limit on the server.
+// A rollback undoes the check, so commit even a transaction that only reads, and do not call Check in a nested
+// transaction. Check does not limit how long the transaction may be idle, so configure that limit on the server.
 //
 // Check returns [ErrStale] for a stale holder, and [github.com/quorumlock/redlock/redlock.ErrConfig] if the [Holder]
 // is not supported or tx is a pool or connection. After any error it rolls tx back, so that tx cannot be committed.
 func (t *Table) Check(ctx context.Context, tx SQLTx, holder Holder) error {
+	if tx == (*sql.Tx)(nil) {
+		return configError("the transaction is nil: check the error from beginning it")
+	}
 	transaction, isTransaction := tx.(driver.Tx)
 	if !isTransaction {
 		return configError(fmt.Sprintf("%T is not a transaction, so the check would protect nothing:"+

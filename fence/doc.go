@@ -9,9 +9,10 @@
 //		return fences.Tx(ctx, lock, func(tx *sql.Tx) error { return ship(ctx, tx) })
 //	})
 //
-// [Table.Tx] begins a transaction, checks the token, runs the function and commits. If the lock has been lost, it
-// returns [ErrStale] and writes nothing. [Table.Check] and [CheckPgx] perform the check in a transaction that the
-// application has begun. Create the table first, with [Table.Create] or [Table.Schema].
+// [Table.Tx] begins a transaction, checks the token, runs the function and commits. If a later holder has committed,
+// or this process knows that its lock is lost, Tx returns [ErrStale] and writes nothing. [Table.Check] and [CheckPgx]
+// perform the check in a transaction that the application has begun. Create the table first, with [Table.Create] or
+// [Table.Schema].
 //
 // # Guarantee
 //
@@ -22,10 +23,11 @@
 // The guarantee covers only the statements of those transactions, so follow these rules:
 //
 //   - Use the same lock name and the same Table settings wherever you change the same data.
-//   - Read the data that a write depends on in a fenced transaction too. A value is reliable only in the transaction that
-//     read it, or after that transaction has committed and while you still use the same lock.
+//   - Read the data that a write depends on in the same transaction.
+//   - If you must read in an earlier transaction, fence it with the same lock and commit it, because a rollback undoes
+//     the check. The check does not protect you from other goroutines or requests that use the same token.
 //   - Stop at the first failed statement. MySQL, MariaDB and SQLite roll back the transaction after some errors, such as
-//     a deadlock, and then commit each further statement without a check.
+//     a deadlock, and then run each further statement in autocommit mode, without a check.
 //   - On MySQL and MariaDB, use InnoDB tables, and no statement that commits implicitly, such as TRUNCATE or CREATE.
 //
 // See docs/guide.md for the errors to retry, and docs/reference.md for when rows can be deleted.

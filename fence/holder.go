@@ -36,10 +36,10 @@ type Holder interface {
 
 // Remote returns a Holder for a lock that is held elsewhere, for example by the sender of a request, by redlock exec,
 // or after [redlock.Lock.Detach]. name and token are the Name and Token of one exclusive [redlock.Lock]. For a
-// multi-lock, check each of its Locks, in ascending order of their names.
+// multi-lock, check each of its Locks in the same transaction, before any read and in ascending order of their names.
 //
-// Accept tokens only from sources that you trust. Remote cannot verify them, and a token that is too high makes the
-// table reject the lock's real holders.
+// Accept tokens only from sources that you trust. Remote cannot verify that a token is genuine or belongs to an
+// exclusive lock, and a token that is too high makes the table reject the lock's real holders.
 func Remote(name string, token uint64) Holder {
 	return grant{name: strings.Clone(name), token: token}
 }
@@ -102,8 +102,8 @@ func localGrant(lock *redlock.Lock) grant {
 
 var errNoName = configError("the lock is nil or its name is empty: check the error from acquiring the lock")
 
-// validate returns an error if the grant's token cannot order the holders of its name. Downgrade replaces the token,
-// but the lock is examined after the token was read, so a reader's token is never taken for a writer's.
+// validate returns an error if the grant's token cannot order the holders of its name. It runs after the token has been
+// read, so that a concurrent Downgrade cannot make a shared lock's token pass for an exclusive one.
 func (g grant) validate() error {
 	switch {
 	case g.name == "":
@@ -125,8 +125,8 @@ func (g grant) validate() error {
 	return nil
 }
 
-// checkHeld returns ErrStale if this process knows that one of the locks is no longer held. The table could not tell
-// until the next holder has used it.
+// checkHeld returns ErrStale if this process knows that one of the locks is no longer held. The table detects this only
+// after the next holder has committed.
 func checkHeld(grants []grant) error {
 	for _, g := range grants {
 		if g.lock == nil {

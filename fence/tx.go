@@ -11,13 +11,14 @@ import (
 // token, calls fn, and commits if fn returns nil. It rolls back on any error, and if fn panics. fn must use tx for all
 // its statements, and must not commit or roll back.
 //
-// Tx waits while another transaction for the same lock name is open, so calls for one name must not be nested. On
-// PostgreSQL, the transaction fails if it is idle for 10 s; see [WithIdleTimeout].
+// Tx waits while another transaction for the same lock name is open, so do not nest calls. For several names,
+// pass a multi-lock, or call [Table.Check] at the start of fn. On PostgreSQL, the transaction fails if it is idle for
+// 10 s; see [WithIdleTimeout].
 //
 // Tx can return the following errors:
 //
-//   - [ErrStale] if the holder is stale, or if the lock is lost or released before the commit begins. Nothing was
-//     written.
+//   - [ErrStale] if a later holder has committed, or if this process knows before the commit that the lock is lost or
+//     released. Nothing was written.
 //   - [github.com/quorumlock/redlock/redlock.ErrConfig] if the [Holder] is not supported. Nothing was written.
 //   - The error from fn, or from a statement before the commit. Nothing was written. After a deadlock or a
 //     serialization failure, call Tx again.
@@ -42,12 +43,28 @@ func (t *Table) Tx(ctx context.Context, holder Holder, fn func(tx *sql.Tx) error
 		return errors.Join(staleErr, err)
 	}
 	if err != nil {
-		return err
+		return t.explainIdleTimeout(err)
 	}
 	if err := tx.Commit(); err != nil {
-		return fmt.Errorf("fence: commit: %w", err)
+		return fmt.Errorf("fence: commit: %w", t.explainIdleTimeout(err))
 	}
 	return nil
+}
+
+// sqlStateError is implemented by the errors of PostgreSQL drivers.
+type sqlStateError interface {
+	error
+	SQLState() string
+}
+
+// explainIdleTimeout adds the origin of the idle timeout to its error, since the server's configuration does not show it.
+func (t *Table) explainIdleTimeout(err error) error {
+	const idleInTransactionTimeout = "25P03"
+	serverErr, isServerErr := errors.AsType[sqlStateError](err)
+	if !isServerErr || serverErr.SQLState() != idleInTransactionTimeout || t.idleTimeout == 0 {
+		return err
+	}
+	return fmt.Errorf("%w: Tx allows %v between two statements, which fence.WithIdleTimeout can raise", err, t.idleTimeout)
 }
 
 // checkAndRun executes the statements of Tx that precede the commit.
