@@ -26,11 +26,13 @@ func scenario(ctx context.Context, s *stage.Stage, a account, tokens bool) error
 	first, second := s.Host(), s.Host()
 	add := func(h *stage.Host, name string, beforeWrite func() error) error {
 		return h.Do(ctx, fmt.Sprint("account/", a.id), func(ctx context.Context, lock *redlock.Lock) error {
-			var holder fence.Holder = lock
+			token := lock.Token()
 			if !tokens {
-				holder = fence.Remote(lock.Name(), 1) // With identical tokens, no write is rejected.
+				token = 1 // With identical tokens, no write is rejected.
 			}
-			// The host is suspended after its last check of ctx, so the cancellation comes too late.
+			// An application would pass the lock and ctx. This host simulates a suspension after its last check of both,
+			// so it passes a bare token and a context without cancellation. Only the database can then reject the write.
+			holder := fence.Remote(lock.Name(), token)
 			return a.update(context.WithoutCancel(ctx), holder, func(balance int) (int, error) {
 				if err := beforeWrite(); err != nil {
 					return 0, err

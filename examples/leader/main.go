@@ -1,6 +1,6 @@
 // Leader runs an election among three hosts. The first leader crashes and the second resigns. The third is
-// suspended and attempts a write after being replaced, which the fencing token check rejects. See candidate.go for
-// the implementation.
+// suspended and attempts a write after being replaced, which package fence rejects. See candidate.go for the
+// implementation.
 package main
 
 import (

@@ -3,6 +3,7 @@
 package fencing_test
 
 import (
+	"context"
 	"database/sql"
 	"fmt"
 	"testing"
@@ -68,6 +69,15 @@ func TestCheckRejectsPoolsAndConnections(t *testing.T) {
 		_, isAccepted := pool.(fence.PgxTx[pgx.Row])
 		require.Equal(t, fmt.Sprintf("%T is accepted", pool), isAccepted, false)
 	}
+}
+
+// If Begin fails, GORM leaves a nil *sql.Tx in the statement.
+func TestCheckAfterAFailedBegin(t *testing.T) {
+	db := postgres.newDatabase(t)
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	tx := db.mustOpenGORM(t, false).WithContext(ctx).Begin()
+	require.ErrorContains(t, db.mustCreateFences(t).Check(ctx, tx.Statement.ConnPool, newerHolder), "the transaction is nil")
 }
 
 // With PrepareStmt, GORM's QueryRowContext would panic instead of reporting the missing table.

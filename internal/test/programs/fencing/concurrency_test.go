@@ -9,12 +9,15 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"regexp"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 
 	"github.com/go-sql-driver/mysql"
 	"github.com/jackc/pgx/v5/pgconn"
+	"modernc.org/sqlite"
+	sqlitelib "modernc.org/sqlite/lib"
 
 	"github.com/quorumlock/redlock/fence"
 	"github.com/quorumlock/redlock/internal/test/require"
@@ -32,6 +35,9 @@ func isRetryable(guide string, err error) bool {
 	}
 	if mysqlErr, ok := errors.AsType[*mysql.MySQLError](err); ok {
 		code = fmt.Sprint(mysqlErr.Number)
+	}
+	if sqliteErr, ok := errors.AsType[*sqlite.Error](err); ok && sqliteErr.Code() == sqlitelib.SQLITE_BUSY {
+		code = "SQLITE_BUSY"
 	}
 	return regexp.MustCompile(`(?m)^\|.*\b` + code + `\b.*\| Call .Tx. again`).MatchString(guide)
 }
@@ -126,6 +132,16 @@ func TestDifferentNamesDoNotConflict(t *testing.T) {
 	})
 }
 
+func TestOpenTransactionDoesNotBlockOtherNames(t *testing.T) {
+	forEachServer(t, func(t *testing.T, db database) {
+		ctx, fences := boundedContext(t), db.mustCreateFences(t)
+		require.NoError(t, fences.Check(ctx, db.mustBegin(t), newerHolder))
+		for i := range 20 {
+			require.NoError(t, fences.Tx(ctx, fence.Remote(fmt.Sprint("orders/", i%10), olderToken), doNothing))
+		}
+	})
+}
+
 // If a transaction commits after Do has returned, the next holder waits for it and then sees its writes.
 func TestCommitAfterTheLockIsReleased(t *testing.T) {
 	forEachServer(t, func(t *testing.T, db database) {
@@ -180,8 +196,9 @@ func TestLaterNameSeesItsPreviousHolder(t *testing.T) {
 
 // A lock timeout is one of the errors that the guide says to retry.
 func TestLockTimeoutIsRetryable(t *testing.T) {
-	timeouts := map[fence.Dialect]string{fence.PostgreSQL: "lock_timeout=10ms", fence.MySQL: "innodb_lock_wait_timeout=1"}
-	forEachServer(t, func(t *testing.T, db database) {
+	timeouts := map[fence.Dialect]string{fence.PostgreSQL: "lock_timeout=100ms", fence.MySQL: "innodb_lock_wait_timeout=1"}
+	forEachDatabase(t, func(t *testing.T, db database) {
+		db.dsn = strings.Replace(db.dsn, sqliteBusyTimeout, "_pragma=busy_timeout(10)", 1)
 		fences := db.open(t, timeouts[db.dialect]).mustCreateFences(t)
 		previous := db.mustBegin(t)
 		require.NoError(t, fences.Check(t.Context(), previous, olderHolder))

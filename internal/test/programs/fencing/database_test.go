@@ -50,8 +50,10 @@ func (s *server) newDatabase(t testing.TB) database {
 	return database{dialect: s.dialect, driver: s.driver, dsn: s.dsn(name)}.open(t).withAccount(t)
 }
 
+const sqliteBusyTimeout = "_pragma=busy_timeout(120000)"
+
 func newSQLite(t testing.TB) database {
-	dsn := "file:" + filepath.Join(t.TempDir(), "db") + "?_pragma=busy_timeout(120000)"
+	dsn := "file:" + filepath.Join(t.TempDir(), "db") + "?" + sqliteBusyTimeout
 	return database{dialect: fence.SQLite, driver: "sqlite", dsn: dsn}.open(t).withAccount(t)
 }
 

@@ -13,6 +13,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/jackc/pgx/v5/pgproto3"
+
 	"github.com/quorumlock/redlock/fence"
 	"github.com/quorumlock/redlock/internal/test/require"
 )
@@ -160,4 +162,22 @@ func TestDocumentedTimeouts(t *testing.T) {
 			require.Equal(t, "the suspended transaction failed", suspended.Commit() != nil, true)
 		})
 	}
+}
+
+// No timeout ends a holder that is suspended during COPY, but terminating its session does.
+func TestTerminatingASuspendedCopy(t *testing.T) {
+	db := postgres.newDatabase(t)
+	ctx, fences := boundedContext(t), db.mustCreateFences(t)
+	suspended, err := db.mustOpenPgx(t).Begin(ctx)
+	require.NoError(t, err)
+	defer suspended.Rollback(ctx)
+	require.NoError(t, fence.CheckPgx(ctx, fences, suspended, olderHolder))
+	conn := suspended.Conn().PgConn()
+	conn.Frontend().SendQuery(&pgproto3.Query{String: "COPY account FROM STDIN"})
+	require.NoError(t, conn.Frontend().Flush())
+	_, err = conn.ReceiveMessage(ctx) // The server now waits for rows.
+	require.NoError(t, err)
+
+	db.mustExec(t, fmt.Sprintf("SELECT pg_terminate_backend(%d)", conn.PID()))
+	require.NoError(t, fences.Tx(ctx, newerHolder, deposit))
 }

@@ -135,7 +135,7 @@ type workerProcess struct {
 func startWorker(t *testing.T, config workerConfig) *workerProcess {
 	encoded, err := json.Marshal(config)
 	require.NoError(t, err)
-	w := &workerProcess{config: config, process: exec.CommandContext(boundedContext(t), os.Args[0])}
+	w := &workerProcess{config: config, process: exec.CommandContext(t.Context(), os.Args[0])}
 	w.process.Env = []string{workerVariable + "=" + string(encoded)}
 	w.process.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	w.process.Stderr = os.Stderr

@@ -178,6 +178,6 @@ func TestSuspendedTxDoesNotBlockItsSuccessor(t *testing.T) {
 		require.NoError(t, db.mustCreateFences(t).Tx(boundedContext(t), newerHolder, deposit))
 		return deposit(tx)
 	})
-	require.Equal(t, "the suspended transaction failed", err != nil, true)
+	require.ErrorContains(t, err, "25P03", "allows 1s", "WithIdleTimeout")
 	db.requireBalance(t, 100)
 }

@@ -208,16 +208,7 @@ func (w *worker) inTransaction(ctx context.Context, lock *multilock.Lock, fn fun
 	case fenceWithLock:
 		return w.fences.Tx(ctx, lock, fn)
 	case fenceWithTokens:
-		first, second := lock.Locks()[0], lock.Locks()[1]
-		if first.Name() > second.Name() {
-			first, second = second, first
-		}
-		return w.fences.Tx(ctx, fence.Remote(first.Name(), first.Token()), func(tx *sql.Tx) error {
-			if err := w.fences.Check(ctx, tx, fence.Remote(second.Name(), second.Token())); err != nil {
-				return err
-			}
-			return fn(tx)
-		})
+		return txWithTokens(ctx, w.fences, lock, fn)
 	}
 	return database{DB: w.db}.inTransaction(ctx, sql.LevelDefault, fn)
 }
