@@ -104,8 +104,8 @@ func TestCommandKeysAgreeWithTheServer(t *testing.T) {
 // exampleOf returns a command with numbered arguments, and the keys that the server's description selects among them.
 func exampleOf(info *redis.CommandInfo) (command []any, keys []string) {
 	const length = 7
-	command = []any{info.Name}
-	for position := 1; position < length; position++ {
+	command = splitCommand(strings.Replace(info.Name, "|", " ", 1)) // Newer versions of go-redis also list subcommands.
+	for position := len(command); position < length; position++ {
 		command = append(command, position)
 	}
 	last := int(info.LastKeyPos)

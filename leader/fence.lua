@@ -148,7 +148,11 @@ end
 
 local token, expectedKey = ARGV[1], ARGV[2]
 if KEYS[1] ~= expectedKey then
-  return redis.error_reply('PREFIXED <' .. string.sub(KEYS[1], 1, -#expectedKey - 1) .. '>')
+  local prefix = string.sub(KEYS[1], 1, -#expectedKey - 1)
+  if prefix .. expectedKey ~= KEYS[1] then
+    prefix = '' -- The hook does more than add a prefix.
+  end
+  return redis.error_reply('PREFIXED <' .. prefix .. '>')
 end
 if token == '' then
   return false

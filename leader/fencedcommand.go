@@ -36,8 +36,8 @@ var errDifferentShards = errors.New("the Ring stores a key of the command and th
 func (c fencedCommand) run(ctx context.Context) *redis.Cmd {
 	result := c.send(ctx)
 	err := result.Err()
-	if errors.Is(err, errDifferentShards) || redis.HasErrorPrefix(err, "TRYAGAIN") {
-		// An unknown prefix can cause these errors before the script runs. Without a token, the script only reports it.
+	if mayBeCausedByPrefix(err) {
+		// Without a token, the script reports the prefix and does nothing else.
 		err = fenceScript.Run(ctx, c.client, []string{c.fenceKey}, "", c.fenceKey).Err()
 	}
 	prefix, isPrefixed := reportedPrefix(err)
@@ -46,6 +46,15 @@ func (c fencedCommand) run(ctx context.Context) *redis.Cmd {
 	}
 	c.hookPrefix = prefix
 	return c.send(ctx)
+}
+
+// mayBeCausedByPrefix reports whether an unknown prefix can cause err, by changing the keys that are checked before the
+// script runs.
+func mayBeCausedByPrefix(err error) bool {
+	return errors.Is(err, errDifferentShards) ||
+		redis.HasErrorPrefix(err, "TRYAGAIN") ||
+		redis.HasErrorPrefix(err, "CROSSSLOT") ||
+		redis.HasErrorPrefix(err, "NOPERM")
 }
 
 // send sends the script, unless the command would use the wrong keys.
@@ -100,7 +109,7 @@ func (c fencedCommand) checkKey(key string) error {
 	}
 	if keyShard != fenceShard {
 		return fmt.Errorf("%w: give %.100q the hash tag of %.100q (as in {indexer:term}:at for indexer:term),"+
-			" and move any existing data to the new key", errDifferentShards, key, c.fenceKey)
+			" and move any existing data to the new key", errDifferentShards, key, c.storedFenceKey())
 	}
 	return nil
 }

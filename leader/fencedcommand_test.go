@@ -92,19 +92,22 @@ func TestFenceRedisRejectsPipelines(t *testing.T) {
 	ctx, client := t.Context(), newFenceFixture(t).client
 	require.NoError(t, leader.FenceRedis(ctx, client, "term", newerToken, "SET", "balance", 200).Err())
 	for _, token := range []uint64{olderToken, newerToken} {
-		transaction := client.TxPipeline()
-		transaction.RPush(ctx, "payouts", 100)
-		require.ErrorContains(t, leader.FenceRedis(ctx, transaction, "term", token, "SET", "balance", 100).Err(), "pass the client")
-		_, err := transaction.Exec(ctx)
-		require.ErrorContains(t, err, "EXECABORT")
+		for _, isWrapped := range []bool{false, true} {
+			transaction := client.TxPipeline()
+			transaction.RPush(ctx, "payouts", 100)
+			var through redis.Scripter = transaction
+			if isWrapped {
+				through = struct{ redis.Cmdable }{transaction}
+			}
+			require.ErrorContains(t, leader.FenceRedis(ctx, through, "term", token, "SET", "balance", 100).Err(), "pass the client")
+			_, err := transaction.Exec(ctx)
+			require.ErrorContains(t, err, "EXECABORT")
+		}
 
 		pipeline := client.Pipeline()
 		require.ErrorContains(t, leader.FenceRedis(ctx, pipeline, "term", token, "SET", "balance", 100).Err(), "pass the client")
-		_, err = pipeline.Exec(ctx)
+		_, err := pipeline.Exec(ctx)
 		require.ErrorContains(t, err, "cannot-protect-a-pipeline")
-
-		wrapped := struct{ redis.Cmdable }{client.TxPipeline()}
-		require.ErrorContains(t, leader.FenceRedis(ctx, wrapped, "term", token, "SET", "balance", 100).Err(), "pass the client")
 	}
 	require.Equal(t, "payouts", client.LLen(ctx, "payouts").Val(), 0)
 	require.Equal(t, "balance", client.Get(ctx, "balance").Val(), "200")
@@ -183,7 +186,7 @@ func TestFenceRedisWithPrefixHook(t *testing.T) {
 
 	client := redis.NewClient(server.Options())
 	defer client.Close()
-	client.AddHook(keyHook(strings.ToUpper))
+	client.AddHook(keyHook(func(key string) string { return key + ":v2" }))
 	require.ErrorContains(t, leader.FenceRedis(ctx, client, "term", newerToken, "SET", "a", 1).Err(), "a hook rewrites keys")
 }
 
@@ -206,6 +209,23 @@ func TestFenceRedisWithReadOnlyKey(t *testing.T) {
 		require.NoError(t, leader.FenceRedis(ctx, through, "term", newerToken, "COPY", "source", "copy").Err())
 		require.Equal(t, "the copy", through.GetDel(ctx, "copy").Val(), "text")
 	}
+}
+
+// A hook's prefix is discovered even if the ACL denies the keys of the first attempt, which have the prefix twice.
+func TestFenceRedisWithHookAndNarrowACL(t *testing.T) {
+	redlocktest.RequireServer(t)
+	ctx := t.Context()
+	server := redlocktest.New(t, 1, redlocktest.Processes()).Node(0)
+	require.NoError(t, server.Client().ACLSetUser(ctx, "app", "on", ">secret", "+@all", "~shop:{indexer}:*").Err())
+	options := server.Options()
+	options.Username, options.Password = "app", "secret"
+	client := redis.NewClient(options)
+	defer client.Close()
+	client.AddHook(addPrefix("shop:"))
+
+	wrapped := struct{ redis.Cmdable }{client} // Like a cluster client, a wrapped client declares the command's keys.
+	require.NoError(t, leader.FenceRedis(ctx, wrapped, "{indexer}:term", newerToken, "INCR", "shop:{indexer}:at").Err())
+	require.Equal(t, "the counter", client.Get(ctx, "{indexer}:at").Val(), "1")
 }
 
 // keyHook rewrites the keys of GET, EVAL and EVALSHA.

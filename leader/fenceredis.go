@@ -16,6 +16,10 @@ import (
 var ErrInexactReply = errors.New("leader: the command was executed, but its reply has an integer of 2^53 or more," +
 	" which a script would round: read the value without FenceRedis")
 
+// pipelineRejection is queued in a pipeline in place of the script, because many callers check only the result of Exec.
+// It is an unknown command, which makes Exec fail and aborts a transaction.
+const pipelineRejection = "leader.FenceRedis-cannot-protect-a-pipeline"
+
 var (
 	errPipeline = errors.New("leader: FenceRedis cannot protect a Pipeline or TxPipeline," +
 		" whose other commands would be executed even for a stale leader: pass the client instead")
@@ -32,14 +36,15 @@ var (
 // A fence key serves one lock name, so use a separate one for each election or exclusive lock. If a write depends on a
 // read, send the read through FenceRedis too, so that an earlier leader cannot write between the two.
 //
-// The fence key has no expiry. If it is deleted or evicted, or a Ring replaces its shard, any token is accepted.
+// The fence key has no expiry. If it is deleted or evicted, or a Ring replaces its shard, any token is accepted. A
+// restart or failover that loses recent writes also loses their tokens.
 //
 // As with any command, go-redis may resend the script after a connection error. The command can then be executed twice,
 // or ErrDeposed can follow its execution, so prefer idempotent commands such as SET.
 //
 // With Redis Cluster, a Ring or a sharding proxy, the command's keys must have the same hash tag as the fence key.
-// Without it, a write can reach the wrong server. FenceRedis cannot detect this behind a proxy, or if a Ring is wrapped,
-// is used through Watch, or has hooks on its individual shards.
+// Otherwise a write can reach the wrong server. FenceRedis cannot detect a missing hash tag behind a proxy, or if a Ring
+// is wrapped, is used through Watch, or has hooks on its individual shards.
 //
 // FenceRedis returns an error without executing the command in these cases:
 //
@@ -61,8 +66,7 @@ var (
 // command with more than about 700 operations.
 func FenceRedis(ctx context.Context, client redis.Scripter, key string, token uint64, command ...any) *redis.Cmd {
 	if pipeline, isPipeline := client.(redis.Pipeliner); isPipeline {
-		// Many callers check only the result of Exec. An unknown command makes Exec fail, and aborts a transaction.
-		pipeline.Do(ctx, "leader.FenceRedis-cannot-protect-a-pipeline", key)
+		pipeline.Do(ctx, pipelineRejection, key)
 		return redis.NewCmdResult(nil, errPipeline)
 	}
 	if token == 0 {
@@ -74,7 +78,8 @@ func FenceRedis(ctx context.Context, client redis.Scripter, key string, token ui
 	switch {
 	case err == nil && result.Val() == nil:
 		// A nil reply would be redis.Nil, so the client is a wrapped pipeline that has only queued the script.
-		result.SetErr(errPipeline)
+		result.Args()[0] = pipelineRejection
+		return redis.NewCmdResult(nil, errPipeline)
 	case err == nil:
 		if repliesWithIntegers(command) {
 			result.SetVal(parseIntegers(result.Val()))
