@@ -8,6 +8,8 @@ import (
 	"fmt"
 )
 
+var errNilTransaction = configError("the transaction is nil: check the error from beginning it")
+
 // SQLTx is the subset of *sql.Tx that [Table.Check] uses. It omits Commit and Rollback only so that GORM's
 // tx.Statement.ConnPool can be passed without a type assertion. Check rejects a value that lacks those methods.
 type SQLTx interface {
@@ -26,7 +28,7 @@ type SQLTx interface {
 // is not supported or tx is a pool or connection. After any error it rolls tx back, so that tx cannot be committed.
 func (t *Table) Check(ctx context.Context, tx SQLTx, holder Holder) error {
 	if tx == (*sql.Tx)(nil) {
-		return configError("the transaction is nil: check the error from beginning it")
+		return errNilTransaction
 	}
 	transaction, isTransaction := tx.(driver.Tx)
 	if !isTransaction {
@@ -56,6 +58,9 @@ type PgxRow interface {
 //
 //	err := fence.CheckPgx(ctx, fences, tx, lock)
 func CheckPgx[Row PgxRow](ctx context.Context, table *Table, tx PgxTx[Row], holder Holder) error {
+	if tx == nil {
+		return errNilTransaction
+	}
 	upsert := func(g grant) (highest int64, err error) {
 		statement := fmt.Sprintf(statementsByDialect[PostgreSQL].upsert, table.name)
 		err = tx.QueryRow(ctx, statement, g.nameHash(), int64(g.token)).Scan(&highest)

@@ -12,8 +12,8 @@ import (
 // its statements, and must not commit or roll back.
 //
 // Tx waits while another transaction for the same lock name is open, so do not nest calls. For several names,
-// pass a multi-lock, or call [Table.Check] at the start of fn. On PostgreSQL, the transaction fails if it is idle for
-// 10 s; see [WithIdleTimeout].
+// pass a multi-lock, or call [Table.Check] at the start of fn, in ascending order of the names. On PostgreSQL, the
+// transaction fails if it is idle for 10 s; see [WithIdleTimeout].
 //
 // Tx can return the following errors:
 //
@@ -22,7 +22,8 @@ import (
 //   - [github.com/quorumlock/redlock/redlock.ErrConfig] if the [Holder] is not supported. Nothing was written.
 //   - The error from fn, or from a statement before the commit. Nothing was written. After a deadlock or a
 //     serialization failure, call Tx again.
-//   - The error from the commit. If the connection failed or ctx was cancelled, the outcome is unknown.
+//   - The error from the commit. If the connection failed or ctx was cancelled, the outcome is unknown. Check the
+//     data in another call of Tx, which waits for a pending commit.
 func (t *Table) Tx(ctx context.Context, holder Holder, fn func(tx *sql.Tx) error) error {
 	if t.db == nil {
 		return errNoDatabase

@@ -71,13 +71,17 @@ func TestCheckRejectsPoolsAndConnections(t *testing.T) {
 	}
 }
 
-// If Begin fails, GORM leaves a nil *sql.Tx in the statement.
+// If Begin fails, GORM leaves a nil *sql.Tx in the statement, and pgx returns a nil transaction.
 func TestCheckAfterAFailedBegin(t *testing.T) {
 	db := postgres.newDatabase(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	tx := db.mustOpenGORM(t, false).WithContext(ctx).Begin()
-	require.ErrorContains(t, db.mustCreateFences(t).Check(ctx, tx.Statement.ConnPool, newerHolder), "the transaction is nil")
+	fences := db.mustCreateFences(t)
+	require.ErrorContains(t, fences.Check(ctx, tx.Statement.ConnPool, newerHolder), "the transaction is nil")
+
+	pgxTx, _ := db.mustOpenPgx(t).Begin(ctx)
+	require.ErrorContains(t, fence.CheckPgx(ctx, fences, pgxTx, newerHolder), "the transaction is nil")
 }
 
 // With PrepareStmt, GORM's QueryRowContext would panic instead of reporting the missing table.
