@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/prometheus/client_golang v1.25.0
-	github.com/quorumlock/redlock v0.0.0-20270102182056-63ebf3bd14aa
+	github.com/quorumlock/redlock v0.0.0-20270103002623-567abec674fa
 )
 
 require (

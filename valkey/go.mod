@@ -3,7 +3,7 @@ module github.com/quorumlock/redlock/valkey
 go 1.26.0
 
 require (
-	github.com/quorumlock/redlock v0.0.0-20270102182056-63ebf3bd14aa
+	github.com/quorumlock/redlock v0.0.0-20270103002623-567abec674fa
 	github.com/valkey-io/valkey-go v1.0.80
 )
 
