@@ -16,6 +16,7 @@ import (
 	resp "github.com/alicebob/miniredis/v2/server"
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/internal/test/ports"
 	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/leader"
@@ -37,6 +38,17 @@ type miniredisFixture struct {
 // withMiniredisTimeout lets fastForward wait for every server, even on a loaded machine.
 var withMiniredisTimeout = redlock.WithNodeTimeout(2 * time.Second)
 
+// startMiniredis uses a reserved port, because any other socket could take an ephemeral port during Restart.
+func startMiniredis(t *testing.T) *miniredis.Miniredis {
+	addr, reservation, err := ports.Reserve()
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = reservation.Close() })
+	server := miniredis.NewMiniRedis()
+	require.NoError(t, server.StartAddr(addr))
+	t.Cleanup(server.Close)
+	return server
+}
+
 // newMiniredisFixture gives the Lockers one node for each server.
 func newMiniredisFixture(t *testing.T, nodeCount int) *miniredisFixture {
 	takeServerSlot(t)
@@ -44,7 +56,7 @@ func newMiniredisFixture(t *testing.T, nodeCount int) *miniredisFixture {
 	var urls []string
 	var clients []redis.UniversalClient
 	for range nodeCount {
-		server := miniredis.RunT(t)
+		server := startMiniredis(t)
 		f.servers = append(f.servers, server)
 		urls = append(urls, "redis://"+server.Addr())
 		clients = append(clients, f.plainClientAt(server.Addr()))
@@ -57,7 +69,7 @@ func newMiniredisFixture(t *testing.T, nodeCount int) *miniredisFixture {
 // newMiniredisFixtureWith starts one server, which both Lockers share through a client created by newClient.
 func newMiniredisFixtureWith(t *testing.T, newClient clientFactory) *miniredisFixture {
 	takeServerSlot(t)
-	server := miniredis.RunT(t)
+	server := startMiniredis(t)
 	f := &miniredisFixture{fixture: &fixture{T: t}, servers: []*miniredis.Miniredis{server}}
 	client := newClient(f.fixture, server.Addr())
 	f.first = f.mustOpen(redlock.NewUniversal(client, withMiniredisTimeout))
