@@ -17,7 +17,9 @@ type pollSchedule struct {
 	pollState pollState
 	// nextPollAt is the latest time at which the next poll should start, or zero if none is planned.
 	nextPollAt time.Time
-	// pollTimer fires at nextPollAt. The timer is set only while pollState is pollIdle.
+	// backoffEndsAt is when an agent without a quorum tries again, or zero if no retry is planned.
+	backoffEndsAt time.Time
+	// pollTimer fires when the next poll is due. The timer is set only while pollState is pollIdle.
 	pollTimer timerheap.Timer
 
 	// waiterIDsToRemove lists the IDs of the waiters that the next poll removes from the nodes' queues.
@@ -102,7 +104,17 @@ func (a *agent) pollNowOrAfterHandOverBurst() {
 	}
 }
 
-// pollBy schedules a poll to start no later than the deadline.
+// retryPollWithin is like pollWithin, but also ends the backoff of an agent without a quorum by that time.
+func (a *agent) retryPollWithin(d time.Duration) {
+	deadline := a.now().Add(d)
+	if a.backoffEndsAt.IsZero() || deadline.Before(a.backoffEndsAt) {
+		a.backoffEndsAt = deadline
+	}
+	a.pollBy(deadline)
+}
+
+// pollBy schedules a poll to start no later than the deadline. Without a quorum, only a poll that removes entries
+// starts before the backoff ends. Otherwise every call that arrives or leaves during an outage would cause a poll.
 func (a *agent) pollBy(deadline time.Time) {
 	if a.nextPollAt.IsZero() || deadline.Before(a.nextPollAt) {
 		a.nextPollAt = deadline
@@ -110,8 +122,12 @@ func (a *agent) pollBy(deadline time.Time) {
 	if a.pollState != pollIdle {
 		return // The next poll is scheduled when the current poll is decided.
 	}
-	if a.nextPollAt.After(a.now()) {
-		a.machine.timers.Set(&a.pollTimer, a.nextPollAt)
+	due := a.nextPollAt
+	if a.state == agentLostQuorum && len(a.waiterIDsToRemove) == 0 && a.backoffEndsAt.After(due) {
+		due = a.backoffEndsAt
+	}
+	if due.After(a.now()) {
+		a.machine.timers.Set(&a.pollTimer, due)
 	} else {
 		a.requestPoll()
 	}
@@ -133,6 +149,7 @@ func (m *Machine) StartPoll(now time.Time, topic Topic) *Poll {
 	a.outstandingReplies += m.cfg.Nodes
 	a.pollState = pollInFlight
 	a.nextPollAt = time.Time{}
+	a.backoffEndsAt = time.Time{}
 	a.forgetOldDeparturesAttemptsAndSuccessors()
 	lapsing := a.scheduleRemovalOfExpiredEntries()
 

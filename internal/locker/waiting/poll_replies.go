@@ -57,9 +57,9 @@ func (m *Machine) HandlePollReply(now time.Time, poll *Poll, i int, reply node.R
 // again. A majority may need that node, and no message announces its return.
 func (a *agent) pollWhenNodeRecovers(reply node.Reply) {
 	if reply.Behind {
-		a.pollWithin(recoveryPollInterval)
+		a.retryPollWithin(recoveryPollInterval)
 	} else if isFailure(reply) && reply.Left > 0 {
-		a.pollWithin(reply.Left)
+		a.retryPollWithin(reply.Left)
 	}
 }
 
@@ -197,7 +197,7 @@ func (a *agent) onPollFailed(poll *Poll) {
 	case len(a.waiterIDsToRemove) > 0:
 		a.pollNow()
 	case a.callCount > 0:
-		a.pollWithin(a.delayAfterFailedPoll())
+		a.retryPollWithin(a.delayAfterFailedPoll())
 	}
 }
 

@@ -2,7 +2,9 @@ package waiting
 
 import (
 	"errors"
+	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -158,6 +160,22 @@ func TestShortHeartbeatDoesNotFloodRecoveringNodes(t *testing.T) {
 			}
 			// Each poll takes 2 ms, and is followed by a pause of one heartbeat.
 			w.assertWantLine(scenario.NewStep(t, t.Name(), "b polls x from=2s by=3s times=20..21"))
+		})
+	}
+}
+
+// Each kind of call arrives and leaves every 5 ms during an outage. Nodes that are catching up are polled every
+// 100 ms.
+func TestCallsDoNotShortenTheBackoffWithoutAQuorum(t *testing.T) {
+	for _, request := range []string{"x", "x shared", "x Fair", "x+y", "p/1"} {
+		t.Run(request, func(t *testing.T) {
+			topic, _, _ := strings.Cut(strings.TrimSuffix(request, "+y"), " ")
+			actions := []string{fmt.Sprintf("z seizes %s 9s, b0 waits %s, 10ms, b behind 12, 3s", topic, request)}
+			for n := 1; n <= 200; n++ {
+				actions = append(actions, fmt.Sprintf("b%d waits %s wait=22ms, 5ms", n, request))
+			}
+			name, _, _ := strings.Cut(topic, "/")
+			mustSimulate(t, strings.Join(actions, ", "), fmt.Sprintf("b polls %s from=3010ms times=4..11", name))
 		})
 	}
 }
