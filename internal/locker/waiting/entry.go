@@ -94,6 +94,15 @@ func (e *queueEntry) asNodeEntry() node.QueueEntry {
 	return node.QueueEntry{Waiter: e.waiterID, Ticket: e.call.ticket}
 }
 
+// nextInQueue returns the entry behind this one in its local queue, or nil. The entry must be in that queue.
+func (e *queueEntry) nextInQueue() *queueEntry {
+	next := e.listElement.Next()
+	if next == nil {
+		return nil
+	}
+	return next.Value.(*queueEntry)
+}
+
 func (e *queueEntry) arrivedBefore(other *queueEntry) bool { return e.compareArrival(other) < 0 }
 
 // hasEarlierLocalWaiter reports whether a call that began before the entry's is in one of the agent's local queues.

@@ -171,7 +171,10 @@ func (a *agent) findOrCreatePendingGrant(addressee *queueEntry, handed node.Entr
 		Grant:     Grant{Key: handed.Key, Value: handed.Value, TTL: addressee.handOverTTL, Nodes: make([]NodeGrant, a.machine.cfg.Nodes)},
 		addressee: addressee,
 	}
-	grant.majorityTimer.Fire = func() { a.deliverOrReturnGrant(grant) }
+	grant.majorityTimer.Fire = func() {
+		a.readMissingRivalsFromViews(grant)
+		a.deliverOrReturnGrant(grant)
+	}
 	a.machine.timers.Set(&grant.majorityTimer, a.now().Add(a.grantMajorityTimeout()))
 	if addressee.grantsByValue == nil {
 		addressee.grantsByValue = make(map[string]*trackedGrant)
@@ -233,11 +236,7 @@ func (a *agent) deliverOrReturnGrant(grant *trackedGrant) {
 		grant.UsableUnchanged = isValid && a.grantFitsRecipientWithoutRewrite(grant, recipient)
 	}
 
-	// A handoff removes this Locker's first entry from the nodes, but a concurrent poll may have stored the
-	// entry again. That leftover entry is harmless if more local calls wait for the lock. The next handoff goes
-	// to the entry, and the key is then given to the next call or passed on.
-	leftoverIsHarmless := a.topic.isLock() && a.callCount > 1
-	recipient.removalCanWait = leftoverIsHarmless || !a.pollMayHaveRestoredEntry(grant)
+	recipient.removalCanWait = !a.mayLeaveEntryOnNodes(grant) || a.leftoverIsHarmless(recipient)
 	a.markGrantSettledAndStopTracking(grant)
 
 	slot := nodeview.AllSlots
@@ -280,8 +279,24 @@ func (a *agent) settleGrantsAfterAttempt(entry *queueEntry) {
 	}
 }
 
-// pollMayHaveRestoredEntry reports whether a poll may have put back the queue entry that the handoff removed.
-func (a *agent) pollMayHaveRestoredEntry(grant *trackedGrant) bool {
+// leftoverIsHarmless reports whether the entry of a call that receives a lock may stay on the nodes for a while. The
+// next handoff then goes to that entry and serves the next local call, which must not have arrived much later.
+func (a *agent) leftoverIsHarmless(recipient *queueEntry) bool {
+	next := recipient.nextInQueue()
+	if !a.topic.isLock() || next == nil {
+		return false
+	}
+	return next.call.StartedAt.Sub(recipient.call.StartedAt) <= maxOvertakingTime
+}
+
+// mayLeaveEntryOnNodes reports whether the nodes may still have the recipient's entry after a handoff. The handoff may
+// have removed the leftover entry of an earlier recipient instead, or a poll may have stored the entry again.
+func (a *agent) mayLeaveEntryOnNodes(grant *trackedGrant) bool {
+	addressee := grant.addressee.call
+	wentToLeftover := addressee.state == callDeparted && addressee.Acquired
+	if wentToLeftover && a.topic.isLock() && a.callCount > 1 {
+		return true
+	}
 	for i, n := range grant.Nodes {
 		if n.MessageReceived && a.viewsByNode[i].Clock.NodeMicros >= n.nodeMicros {
 			return true
@@ -300,6 +315,7 @@ func (a *agent) returnGrant(grant *trackedGrant) {
 	slot, _ := a.topic.slotOf(grant.Key)
 	passOn := grant.messageCount() >= a.machine.majority() && !a.isAttemptingSlot(slot)
 	returned := Return{Topic: a.topic, Grant: &grant.Grant, PassOn: passOn}
+	returned.FollowsPoll = !passOn || a.topic.isLock() && grant.addressee.inLocalQueue()
 	if passOn && a.handOversMayOverlap() {
 		returned.Next = a.designateSuccessor(a.otherLockersWaiters(a.viewsByNode.Newest(), slot))
 	}

@@ -40,7 +40,7 @@ func (a *agent) returnAgainIfOvertaken(grant *trackedGrant, poll *Poll) {
 		return
 	}
 	grant.returnedAt = a.now()
-	a.emitReturn(Return{Topic: a.topic, Grant: &grant.Grant})
+	a.emitReturn(Return{Topic: a.topic, Grant: &grant.Grant, FollowsPoll: true})
 }
 
 // mayHaveUnseenGrant reports whether the last poll has failed, while a key that was handed over may still be on the nodes.

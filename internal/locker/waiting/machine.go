@@ -75,6 +75,9 @@ type Return struct {
 	// PassOn is true if the key should go to another waiter instead of being deleted. That requires a majority of
 	// the nodes to have the value.
 	PassOn bool
+	// FollowsPoll is true if the polls of the same Effects must be sent first, to restore the queue entry that the
+	// handoff has removed. Otherwise a later call could take the lock from a call that still waits.
+	FollowsPoll bool
 	// Next is the waiter to hand the key to if PassOn is true, or "" for the first in each node's queue.
 	Next string
 	// hadEntriesByNode says for each node whether it has lately stored entries of this Locker, and so may have the key.

@@ -89,6 +89,19 @@ func (a *agent) orderDependsOnMissingMessages(grant *trackedGrant) bool {
 	return a.countNodesWithEarlierRival(grant, recipient)+missing >= a.machine.majority()
 }
 
+// readMissingRivalsFromViews uses the last poll's reply for each node that has not announced the handoff of a lock in
+// time. The holder skips a node that never granted its lock, but a waiter's majority may include that node.
+func (a *agent) readMissingRivalsFromViews(grant *trackedGrant) {
+	if !a.topic.isLock() {
+		return
+	}
+	for i, view := range a.viewsByNode {
+		if !grant.Nodes[i].MessageReceived && len(view.OtherEntries) > 0 {
+			grant.Nodes[i].otherLockersFirstTicket = view.OtherEntries[0].Ticket
+		}
+	}
+}
+
 // countNodesWithEarlierRival returns how many nodes have reported, with their handoff, a waiter of another Locker that
 // the entry must not overtake.
 func (a *agent) countNodesWithEarlierRival(grant *trackedGrant, entry *queueEntry) int {

@@ -70,7 +70,9 @@ func (l *locker) applyEffects() {
 		wakeup.Call.Owner.(*caller).deliver(wakeup)
 	}
 	for _, returned := range effects.Returns {
-		l.giveBack(returned)
+		if !returned.FollowsPoll {
+			l.giveBack(returned)
+		}
 	}
 	for _, topic := range effects.Polls {
 		w.schedule(0, &event{
@@ -79,6 +81,11 @@ func (l *locker) applyEffects() {
 			do:       func() { l.poll(topic) },
 			describe: func() string { return "start of a poll of " + l.name },
 		})
+	}
+	for _, returned := range effects.Returns {
+		if returned.FollowsPoll {
+			w.after(0, func() { l.giveBack(returned) })
+		}
 	}
 	l.scheduleTick()
 	w.logSets(l)

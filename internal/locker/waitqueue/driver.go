@@ -189,11 +189,9 @@ func (d *Driver) runOnMachineAndApplyEffects(event func(now time.Time)) {
 
 	// A node may reply before its Send returns, so nothing is sent while the mutex is held.
 	//
-	// The order matters for handed-over keys that no call wants. A key that is passed to another waiter is sent first,
-	// because a poll would delay it. A key that is only released is sent last. The poll must first restore the queue
-	// entry that the handoff removed, or a newcomer would find that nobody waits for the name.
+	// A handed-over key that no call wants is sent first if possible, because a poll would delay it.
 	for _, unwanted := range effects.Returns {
-		if unwanted.PassOn {
+		if !unwanted.FollowsPoll {
 			d.broadcastGrantReturn(d.requestToReturnGrant(unwanted), unwanted.MayBeOn)
 		}
 	}
@@ -201,7 +199,7 @@ func (d *Driver) runOnMachineAndApplyEffects(event func(now time.Time)) {
 		d.pollWhenAdmitted(topic)
 	}
 	for _, unwanted := range effects.Returns {
-		if !unwanted.PassOn {
+		if unwanted.FollowsPoll {
 			d.broadcastGrantReturn(d.requestToReturnGrant(unwanted), unwanted.MayBeOn)
 		}
 	}

@@ -134,10 +134,24 @@ func TestCloseRemovesEntriesWithoutTheUsualDelay(t *testing.T) {
 	})
 }
 
-func TestUnwantedKeyIsPassedOnWithAHigherTokenBeforeThePoll(t *testing.T) {
+// Without the poll, the nodes would hand the key to a waiter behind the call.
+func TestKeyThatAWaitingCallDeclinesIsPassedOnAfterThePoll(t *testing.T) {
 	runWithDriver(t, func(f *fixture) {
 		// A reader takes no handoff.
 		call, _ := f.arriveAndWaitUntilQueued(lockTopic, waiting.Reader)
+		f.publishHandoff(call, 0, 1)
+		f.requireRequests(node.Poll, node.Pass)
+	})
+}
+
+func TestKeyForADepartedCallIsPassedOnWithAHigherTokenBeforeThePoll(t *testing.T) {
+	runWithDriver(t, func(f *fixture) {
+		call, _ := f.arriveAndWaitUntilQueued(lockTopic, waiting.Single)
+		// This reader takes no handoff, and causes the poll.
+		f.arrive(lockTopic, waiting.Reader)
+		f.Depart(call)
+		f.advance(3 * roundTrip)
+		f.takeRequests()
 		value := f.publishHandoff(call, 0, 1)
 		if pass := f.requireRequests(node.Pass, node.Poll)[0]; pass.Value != value || pass.Token <= farToken {
 			f.t.Errorf("%s is passed on with the token %d", pass.Value, pass.Token)
