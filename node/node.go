@@ -193,6 +193,7 @@ type Listener interface {
 type Message = protocol.Message
 
 // MessageKind is a string that identifies the event reported by a [Message].
+// Nodes also publish kinds that have no constant here, so a node that wraps another should forward every message.
 type MessageKind = protocol.MessageKind
 
 const (

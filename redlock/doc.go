@@ -95,6 +95,11 @@
 // By default, a new caller may acquire the lock ahead of the queue until the first waiter has been waiting for 50 ms.
 // Callers that use [Fair] are served in arrival order.
 //
+// If calls for a lock miss their context deadlines, the oldest waiters would have no time left for their work. Waiters
+// that have used half of the time until their deadline therefore move to the back of the queue. This does not apply to
+// calls that use Fair, or whose Wait limit comes first. If requests are cancelled without a deadline, set Wait to about
+// half of the time that they usually have.
+//
 // Queueing requires pub/sub. If pub/sub is unavailable, for example because the Redis user is not permitted to
 // subscribe, waiters poll with backoff (see [WithRetry]) and are served in no particular order.
 //

@@ -3,6 +3,7 @@ package redlock_test
 import (
 	"context"
 	"errors"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -252,6 +253,49 @@ func TestOverloadedLockKeepsItsThroughput(t *testing.T) {
 		calls.Wait()
 		best := int64(span / (hold + trip))
 		f.assertTrue(served.Load() >= best*9/10, "%d were served, of at best %d", served.Load(), best)
+	})
+}
+
+// The first call times out at 1 s, when the second has used more than half of its time. The third call goes first only
+// if the deadline of the second is that of its context. Each call has a Locker of its own.
+func TestCallWithLittleTimeLeftIsServedLastAfterAMissedDeadline(t *testing.T) {
+	type row struct {
+		opts     []redlock.LockOption
+		deadline time.Duration
+		want     string
+	}
+	forEachCase(t, embeddedNodes(3), map[string]row{
+		"a deadline":               {nil, sec, "third second"},
+		"a deadline before a Wait": {[]redlock.LockOption{redlock.Wait(2 * sec)}, sec, "third second"},
+		"a Wait before a deadline": {[]redlock.LockOption{redlock.Wait(sec)}, 2 * sec, "second third"},
+		"Fair":                     {[]redlock.LockOption{redlock.Fair()}, sec, "second third"},
+	}, func(f *client, r row) {
+		held := f.mustAcquire(blockingLock)
+		lockers := f.newDirectClients(3)
+		served := make(chan string, 3)
+		var calls sync.WaitGroup
+		start := func(c *client, name string, deadline time.Duration, opts ...redlock.LockOption) {
+			calls.Go(func() {
+				ctx, cancel := context.WithTimeout(background, deadline)
+				defer cancel()
+				if lock, err := blockingLock(c, ctx, opts...); err == nil {
+					served <- name
+					f.unlock(lock)
+				}
+			})
+			time.Sleep(400 * ms)
+		}
+		start(lockers[0], "first", sec)
+		start(lockers[1], "second", r.deadline, r.opts...)
+		start(lockers[2], "third", sec)
+		f.unlock(held)
+		calls.Wait()
+		close(served)
+		var order []string
+		for name := range served {
+			order = append(order, name)
+		}
+		f.assertTrue(strings.Join(order, " ") == r.want, "the calls were served in the order %v", order)
 	})
 }
 

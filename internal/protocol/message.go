@@ -22,6 +22,8 @@ const (
 	MessageIdle MessageKind = "idle"
 	// MessageLongIdle is MessageIdle after a reservation so long that even a Fair set gives way.
 	MessageLongIdle MessageKind = "longidle"
+	// MessageOverload forwards [Poll.Overload] to another Locker. Value is a waiter's value, and Next is the notice.
+	MessageOverload MessageKind = "overload"
 	// MessageForced reports that a Force has deleted the key, which held Value.
 	MessageForced MessageKind = "forced"
 	// MessageRelay asks a waiter to release Value, which another Locker has given up; see [Relay].

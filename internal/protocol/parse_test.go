@@ -92,3 +92,15 @@ func FuzzMessage(f *testing.F) {
 		}
 	})
 }
+
+func TestOverloadNotices(t *testing.T) {
+	t.Parallel()
+	notice := Overload{Limit: 1500 * time.Microsecond, Left: -time.Second}
+	parsed, ok := ParseOverload(notice.Text())
+	require.Equal(t, "accepted", ok, true)
+	require.Equal(t, "notice", parsed, notice)
+	for _, text := range []string{"", "overload", "overload:1", "overload:1:x", "60000|w", "overload:99999999999999999999:1"} {
+		_, ok := ParseOverload(text)
+		require.Equal(t, text+" is accepted", ok, false)
+	}
+}

@@ -24,6 +24,9 @@ type Poll struct {
 	// Announce, if set, is MessageIdle or MessageLongIdle. The node sends that message to the sets of other Lockers.
 	// It implies WakeOthers.
 	Announce MessageKind
+	// Overload, if set, is the text of an [Overload], which the node sends to the other Lockers in the queue. It implies
+	// WakeOthers. A Poll with Announce does not carry it.
+	Overload string
 }
 
 // Request converts the Poll to the generic Request that is sent to a node.
@@ -35,8 +38,9 @@ func (p Poll) Request() Request {
 		FirstSlot:    p.FirstSlot,
 		Value:        p.LockerID,
 		QueueEntries: p.Entries,
-		Wake:         p.WakeOthers || p.Announce != "",
+		Wake:         p.WakeOthers || p.Announce != "" || p.Overload != "",
 		Announce:     p.Announce,
+		Other:        p.Overload,
 	}
 }
 
@@ -50,6 +54,7 @@ func PollOf(req *Request) Poll {
 		Entries:    req.QueueEntries,
 		WakeOthers: req.Wake,
 		Announce:   req.Announce,
+		Overload:   req.Other,
 	}
 }
 

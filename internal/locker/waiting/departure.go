@@ -29,6 +29,7 @@ func (a *agent) removeDeparted(entry *queueEntry, wasAttempting bool) {
 
 	urgent := a.departureNeedsPoll(entry, wasAttempting)
 	a.scheduleRemovalFromNodes(entry)
+	a.recordMissedDeadline(entry.call)
 	switch {
 	case a.callCount == 0 && (urgent || a.machine.closed):
 		a.shutDownBy(a.now())
@@ -118,6 +119,7 @@ func (a *agent) shutDownBy(deadline time.Time) {
 		a.pollWithin(a.machine.cfg.Heartbeat)
 	case a.pollState == pollIdle && a.outstandingReplies == 0 && len(a.pendingGrants) == 0:
 		a.machine.timers.Stop(&a.pollTimer)
+		a.machine.timers.Stop(&a.demotionPeriod.timer)
 		a.forgetDepartedUpTo(a.now())
 		delete(a.machine.agents, a.topic)
 	}

@@ -8,7 +8,7 @@
 //   - A topic is the resource that calls wait for: a lock, or the permits of a semaphore. A lock is treated as a
 //     semaphore whose only slot is 0.
 //   - A queue entry represents one call at one topic. Each node keeps a queue of entries, sorted by ticket. A ticket is
-//     the call's arrival time according to the nodes' clocks.
+//     the call's arrival time according to the nodes' clocks, or its deadline once the call is demoted.
 //   - An agent manages all queue entries of one Locker at one topic. It keeps them in local queues, and stores only the
 //     first few on the nodes.
 //   - A poll is an agent's periodic request to all nodes. It refreshes the agent's entries on the nodes, and reads the
@@ -31,7 +31,8 @@
 //
 // Several rules prevent a free lock from staying unused. A set reserves it only briefly (reservation.go) and then gives
 // way (giveway.go). A waiter that does not use its turn is skipped (stalled.go). A call that is about to give up gets
-// no turn (overload.go).
+// no turn (overload.go). After a missed deadline, calls with too little time left for their work are demoted to the back
+// of the queue (demotion.go).
 //
 // A waiter may have crashed without the nodes noticing, so deadwaiters.go limits handoffs to it. lostgrants.go finds
 // grants whose messages were lost. foreign.go handles holders that use another library, and so send no messages.

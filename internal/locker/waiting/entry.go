@@ -94,15 +94,6 @@ func (e *queueEntry) asNodeEntry() node.QueueEntry {
 	return node.QueueEntry{Waiter: e.waiterID, Ticket: e.call.ticket}
 }
 
-// nextInQueue returns the entry behind this one in its local queue, or nil. The entry must be in that queue.
-func (e *queueEntry) nextInQueue() *queueEntry {
-	next := e.listElement.Next()
-	if next == nil {
-		return nil
-	}
-	return next.Value.(*queueEntry)
-}
-
 func (e *queueEntry) arrivedBefore(other *queueEntry) bool { return e.compareArrival(other) < 0 }
 
 // hasEarlierLocalWaiter reports whether a call that began before the entry's is in one of the agent's local queues.
@@ -115,51 +106,14 @@ func (e *queueEntry) hasEarlierLocalWaiter() bool {
 	return false
 }
 
-// compareArrival orders two entries by the time at which their calls began.
+// compareArrival orders two entries by the time at which their calls began. A demoted call counts as having arrived
+// after all others.
 func (e *queueEntry) compareArrival(other *queueEntry) int {
+	if e.call.isDemoted && !other.call.isDemoted {
+		return 1
+	}
+	if other.call.isDemoted && !e.call.isDemoted {
+		return -1
+	}
 	return cmp.Or(e.call.StartedAt.Compare(other.call.StartedAt), cmp.Compare(e.call.arrivalNumber, other.call.arrivalNumber))
-}
-
-// localQueue is an in-memory list of queue entries, sorted by the time at which their calls began.
-type localQueue struct{ list list.List }
-
-// insert adds an entry at its sorted position. It checks the front and then searches from the back,
-// because most entries either return to the front after an attempt or have just arrived.
-func (q *localQueue) insert(entry *queueEntry) {
-	if first := q.first(); first == nil || entry.arrivedBefore(first) {
-		entry.listElement = q.list.PushFront(entry)
-		return
-	}
-	predecessor := q.list.Back()
-	for entry.arrivedBefore(predecessor.Value.(*queueEntry)) {
-		predecessor = predecessor.Prev()
-	}
-	entry.listElement = q.list.InsertAfter(entry, predecessor)
-}
-
-// remove takes an entry out of the queue, and does nothing if the entry is not queued.
-func (q *localQueue) remove(entry *queueEntry) {
-	if entry.listElement != nil {
-		q.list.Remove(entry.listElement)
-		entry.listElement = nil
-	}
-}
-
-// first returns the earliest entry, or nil if the queue is empty.
-func (q *localQueue) first() *queueEntry {
-	if q.list.Len() == 0 {
-		return nil
-	}
-	return q.list.Front().Value.(*queueEntry)
-}
-
-// all iterates over the entries from first to last. The loop body may remove the current entry.
-func (q *localQueue) all(yield func(*queueEntry) bool) {
-	for element := q.list.Front(); element != nil; {
-		next := element.Next()
-		if !yield(element.Value.(*queueEntry)) {
-			return
-		}
-		element = next
-	}
 }

@@ -21,6 +21,7 @@ var smallScripts = []struct{ name, actions string }{
 	{"deadline at a turn", "a holds x, b1 waits x wait=11ms, b2 waits x hold=3ms, 8ms, a releases"},
 	{"deadline at an expiry", "z seizes x 20ms, b1 waits x wait=25ms, b2 waits x hold=3ms"},
 	{"deadline during a poll", "z seizes x 20ms, b1 waits x wait=23ms, 2ms, c waits x hold=1ms, 2ms, b2 waits x hold=1ms"},
+	{"demotion", "a holds x, b1 waits x deadline=60ms, 28ms, c waits x deadline=60ms hold=3ms, 28ms, b2 waits x hold=3ms, 8ms, a unlocks"},
 	{"close", "a holds x, b1-2 waits x, 1ms, c waits x hold=3ms, 7ms, a unlocks, 1ms, b closes"},
 	{"fair", "a holds x, b1 waits x Fair hold=3ms, 10ms, c waits x Fair hold=3ms, 10ms, b2 waits x Fair hold=3ms, 8ms, a unlocks"},
 	{"readers", "a holds x, b1 waits x shared hold=3ms, 1ms, a1 waits x hold=3ms, 1ms, b2 waits x shared hold=3ms, 8ms, a unlocks"},
@@ -124,6 +125,18 @@ func TestRandomWalks(t *testing.T) {
 	}
 }
 
+// TestRandomWalksUnderOverload is like TestRandomWalks, but most calls have a deadline that covers their work, and many
+// miss it.
+func TestRandomWalksUnderOverload(t *testing.T) {
+	seeds := uint64(200)
+	if long {
+		seeds = 10_000
+	}
+	for seed := uint64(0); seed < seeds && !t.Failed(); seed++ {
+		checkWalk(t, seed, randomOverloadScript(rand.New(rand.NewPCG(seed, 0))))
+	}
+}
+
 // In this walk a node misses the removal of an entry whose value has changed since, and its replies come late. It
 // offers the lock to the old value after each poll, until a poll removes that value.
 func TestOfferToAnEarlierValueCausesFewPolls(t *testing.T) { checkRandomWalk(t, 11328) }
@@ -133,7 +146,11 @@ func TestPermitsThatAreHandedOverTogetherMayArriveInAnyOrder(t *testing.T) { che
 
 // checkRandomWalk generates a script and its deviations from seed, and fails the test if the run violates a property.
 func checkRandomWalk(t *testing.T, seed uint64) {
-	actions := randomScript(rand.New(rand.NewPCG(seed, 0)))
+	checkWalk(t, seed, randomScript(rand.New(rand.NewPCG(seed, 0))))
+}
+
+// checkWalk runs a script with deviations that it generates from seed.
+func checkWalk(t *testing.T, seed uint64, actions string) {
 	if runToEnd(actions, randomChooser(seed), nil) != nil {
 		t.Log("seed", seed)
 		reportFailure(t, actions, randomChooser(seed))
@@ -186,6 +203,26 @@ func randomScript(r *rand.Rand) string {
 			pick(r, "0s", "0s", "300us", "300us", "2ms", "2ms", "11ms", "11ms", "115ms"))
 	}
 	actions = append(actions, pick(r, "0s", "0s", "0s", "a closes"))
+	return strings.Join(actions, ", ")
+}
+
+func randomOverloadScript(r *rand.Rand) string {
+	wants := pick(r,
+		[]string{"x"},
+		[]string{"x", "x", "x Fair"},
+		[]string{"x", "x shared"},
+		[]string{"p/2"},
+		[]string{"p/3", "p/3", "p/3 size=2"},
+		[]string{"x", "y", "x+y", "y+z"},
+	)
+	var actions []string
+	for n := range 8 + r.IntN(12) {
+		limit := pick(r, "deadline=150ms", "deadline=150ms", "deadline=250ms", "deadline=600ms", "wait=250ms", "")
+		hold := pick(r, "5ms", "70ms", "70ms", "200ms")
+		actions = append(actions,
+			fmt.Sprintf("%s%d waits %s hold=%s %s", pick(r, "a", "b", "c"), n, pick(r, wants...), hold, limit),
+			pick(r, "0s", "2ms", "11ms", "11ms", "40ms", "115ms"))
+	}
 	return strings.Join(actions, ", ")
 }
 

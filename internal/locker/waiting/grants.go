@@ -282,7 +282,7 @@ func (a *agent) settleGrantsAfterAttempt(entry *queueEntry) {
 // leftoverIsHarmless reports whether the entry of a call that receives a lock may stay on the nodes for a while. The
 // next handoff then goes to that entry and serves the next local call, which must not have arrived much later.
 func (a *agent) leftoverIsHarmless(recipient *queueEntry) bool {
-	next := recipient.nextInQueue()
+	next := entryIn(recipient.listElement.Next())
 	if !a.topic.isLock() || next == nil {
 		return false
 	}

@@ -211,6 +211,9 @@ func (m *Machine) HandleMessage(now time.Time, i int, msg node.Message) bool {
 	case node.Idle, node.LongIdle:
 		entry.agent.handleIdleMessage(i, msg)
 		return true
+	case protocol.MessageOverload:
+		entry.agent.handleOverloadMessage(msg)
+		return true
 	case node.Waits:
 		return entry.handleSuccessorMessage(i, msg)
 	case node.Forced:
@@ -258,7 +261,14 @@ func (m *Machine) emitWakeup(wakeup Wakeup) {
 }
 
 // updateTicket sets a call's ticket, which is its arrival time by the nodes' clocks. An existing ticket is
-// replaced only if newer clock readings show that it is too late.
+// replaced only if newer clock readings show that it is too late. The ticket of a demoted call is its deadline, which
+// needs no correction.
 func (m *Machine) updateTicket(c *Call) {
+	if c.isDemoted && c.ticket > 0 {
+		return
+	}
 	c.ticket = m.nodeClocks.CorrectedTicket(m.now, c.ticket, c.StartedAt)
+	if c.isDemoted && c.ticket > 0 {
+		c.ticket += uint64(c.timeLimit().Microseconds())
+	}
 }

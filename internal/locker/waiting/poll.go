@@ -175,6 +175,7 @@ func (m *Machine) StartPoll(now time.Time, topic Topic) *Poll {
 		// A node may have offered a free key only to an entry that is now removed. The next waiter must be told.
 		WakeOthers: a.nextPollWakesOtherLockers || len(a.waiterIDsToRemove) > 0,
 		Announce:   a.nextAnnouncement,
+		Overload:   a.takeOverloadNotice(),
 	}.Request()
 	a.unpolledEntries = nil
 	a.nextPollWakesOtherLockers = false

@@ -158,6 +158,9 @@ func (a *agent) storedTicketNeedsCorrection() bool {
 	clocks := &a.machine.nodeClocks
 	for _, queue := range a.localQueues() {
 		for entry := range a.storableEntries(queue, maxEntriesOnNodesPerQueue) {
+			if entry.call.isDemoted {
+				break
+			}
 			allowed := 2 * clocks.Tolerance(a.now().Sub(entry.call.StartedAt))
 			if !entry.call.Fair {
 				allowed += maxOvertakingTime / 4

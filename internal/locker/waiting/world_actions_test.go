@@ -250,6 +250,10 @@ func (w *world) newCaller(name string, s *scenario.Step) *caller {
 	if wait, found := s.Option("wait"); found {
 		c.Deadline = w.now.Add(s.ParseDuration(wait))
 	}
+	if limit, found := s.Option("deadline"); found {
+		c.Deadline = w.now.Add(s.ParseDuration(limit))
+		c.DeadlineCoversWork = true
+	}
 	if len(c.Topics) > 1 || c.Size > 1 {
 		c.Kind = Set
 	} else if s.Flag("shared") {

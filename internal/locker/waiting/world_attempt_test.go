@@ -144,9 +144,17 @@ func (c *caller) win() {
 	}
 	c.w.checker.checkAcquisition(c)
 	c.depart(holding)
-	if c.hold > 0 {
-		c.w.after(c.hold, func() { c.unlock(handOffWithNewSuffix) })
+	if c.hold == 0 {
+		return
 	}
+	work := c.hold
+	if c.DeadlineCoversWork {
+		work = min(work, c.Deadline.Sub(c.w.now))
+	}
+	if work == c.hold {
+		c.finishesAt = c.w.now.Add(work)
+	}
+	c.w.after(work, func() { c.unlock(handOffWithNewSuffix) })
 }
 
 func (c *caller) lose() {

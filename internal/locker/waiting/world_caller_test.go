@@ -36,6 +36,9 @@ type caller struct {
 	token    uint64
 	// until is when the validity of the call's lock ends.
 	until time.Time
+	// finishesAt is when the call's hold is complete. It is zero if the call has not acquired, or if its deadline ends the
+	// hold early.
+	finishesAt time.Time
 
 	record record
 }
@@ -137,7 +140,7 @@ func (c *caller) depart(next phase) {
 	c.phase = next
 	c.Acquired = next == holding
 	c.deadline.cancel()
-	c.w.checker.recordProgress()
+	c.w.checker.recordDeparture(c)
 	if arrived {
 		c.locker.machine.Depart(c.w.now, &c.Call)
 		c.locker.applyEffects()

@@ -17,6 +17,8 @@ type checker struct {
 	severity severity
 	// lostGrant is true if a message about a handoff was lost.
 	lostGrant bool
+	// missedDeadline is true once a call that is not Fair has left at or just before a deadline that covers its work.
+	missedDeadline bool
 	// externalStateExpiry is when the last key or queue entry of an external client expires.
 	externalStateExpiry time.Time
 	// grantOutcomes records whether each granted value was given out or given back.
@@ -74,6 +76,19 @@ func (ch *checker) recordProgress() {
 func (ch *checker) recordDisturbance(level severity) {
 	ch.severity = max(ch.severity, level)
 	ch.recordProgress()
+}
+
+func (ch *checker) recordDeparture(c *caller) {
+	if c.DeadlineCoversWork && !c.Fair && 50*c.Deadline.Sub(ch.w.now) <= c.Deadline.Sub(c.StartedAt) {
+		ch.missedDeadline = true
+	}
+	ch.recordProgress()
+}
+
+// mayBeDemoted reports whether later calls may go ahead of the call, because of an overload.
+func (ch *checker) mayBeDemoted(c *caller) bool {
+	isInSecondHalf := ch.w.now.Sub(c.StartedAt) >= c.Deadline.Sub(ch.w.now)
+	return ch.missedDeadline && c.DeadlineCoversWork && !c.Fair && isInSecondHalf
 }
 
 func (ch *checker) recordExternalState(d time.Duration) {
@@ -256,6 +271,9 @@ func (ch *checker) checkAcquisition(c *caller) {
 		}
 	}
 	for _, earlier := range c.record.behind {
+		if ch.mayBeDemoted(earlier) {
+			continue
+		}
 		if earlier.waits() && !earlier.record.woken && !ch.isBeingHandedAPermit(earlier) && ch.severity <= severityReorder {
 			w.fail("%s is served before %s, which came %v earlier", c.name, earlier.name, c.StartedAt.Sub(earlier.StartedAt))
 		}

@@ -170,6 +170,9 @@ func (w *world) logPoll(l *locker, req node.Request) {
 	if req.Announce != "" {
 		text += ", announces " + string(req.Announce)
 	}
+	if overload, ok := protocol.ParseOverload(protocol.PollOf(&req).Overload); ok {
+		text += fmt.Sprintf(", reports an overload for %v", overload.Left)
+	}
 	w.logEvent("polls", l.name, "%s", text)
 }
 
@@ -180,6 +183,9 @@ func (w *world) logMessage(l *locker, i int, msg node.Message) {
 	text := fmt.Sprintf("%s is %s for %s", shortKey(msg.Key), msg.Kind, w.nameOf(msg.Value))
 	if msg.Kind == node.Waits {
 		text = fmt.Sprintf("%s waits for %s", w.nameOfWaiter(msg.Next), shortKey(msg.Key))
+	}
+	if msg.Kind == protocol.MessageOverload {
+		text = shortKey(msg.Key) + " is overloaded"
 	}
 	w.logForNode("messages", l.name, i, "learns that "+text+", from")
 }

@@ -144,7 +144,7 @@ func (f *nodeFixture) parseRequest(words []string) protocol.Request {
 	rest := f.parseOptions(words[1:], map[string]any{
 		"ttl": &req.TTL, "live": &req.Live, "quarantine": &req.Quarantine, "repair": &req.Repair, "held": &req.Held, "check": &req.Held, "force": &req.Held,
 		"token": &req.Token, "ticket": &req.Token, "floor": &req.Token, "next": &req.Next, "had": &req.Next,
-		"old": &req.Other, "pattern": &req.Other, "identity": &req.Other, "surveyed": &req.Other, "known": &req.Other,
+		"old": &req.Other, "pattern": &req.Other, "identity": &req.Other, "surveyed": &req.Other, "known": &req.Other, "notice": &req.Other,
 		"clock": &req.Value, "latest": &req.Value, "decided": &decided, "more": &more,
 		"copier": &req.Next, "turn": &req.Live, "long": &longLockTTL, "step": &longLockStep,
 		"slots": &req.Slots, "from": &req.FirstSlot,

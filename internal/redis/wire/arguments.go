@@ -1,6 +1,11 @@
 package wire
 
-import "github.com/quorumlock/redlock/internal/protocol"
+import (
+	"cmp"
+	"strings"
+
+	"github.com/quorumlock/redlock/internal/protocol"
+)
 
 // This file has the argument functions for locks, handoffs and the restart guard. Each lists the ARGV of its script in
 // order. The type argumentCodec explains how one function serves both to write and to read them.
@@ -90,13 +95,15 @@ func pollArguments(c *argumentCodec, req *protocol.Request) {
 // whomToWake writes or reads the argument that says which other waiters a Poll notifies.
 func (c *argumentCodec) whomToWake(poll *protocol.Poll) {
 	const onlyWake = "1"
-	word := string(poll.Announce)
+	word := cmp.Or(string(poll.Announce), poll.Overload)
 	if word == "" && poll.WakeOthers {
 		word = onlyWake
 	}
 	c.stringArgument(&word)
 	poll.WakeOthers = word != ""
-	if word != onlyWake {
+	if strings.HasPrefix(word, string(protocol.MessageOverload)) {
+		poll.Overload = word
+	} else if word != onlyWake {
 		poll.Announce = protocol.MessageKind(word)
 	}
 }

@@ -20,6 +20,9 @@ func (s *Server) poll(rules *node.Rules, req protocol.Poll) any {
 		return abstention
 	}
 	q := s.queue(queueKey(req.Key, req.SlotCount))
+	if req.Overload != "" && req.Announce == "" {
+		s.announceOverload(req, q)
+	}
 	ownEntries := waitersOf(req.Entries)
 	if req.SlotCount == 0 {
 		return s.pollLock(req, q, ownEntries, hasRemoved)
@@ -125,6 +128,18 @@ func (s *Server) announceIdle(req protocol.Poll, q *queue, ownEntries map[string
 			agentsNotified[entry.agent()] = true
 			s.publish(req.Announce, req.Key, entry.value(), int64(freeCount), entry.waiter)
 		}
+	}
+}
+
+// announceOverload forwards the notice of an overload to every other agent in the queue.
+func (s *Server) announceOverload(req protocol.Poll, q *queue) {
+	agentsSeen := map[agent]bool{{locker: req.LockerID, slots: req.SlotCount}: true}
+	for _, entry := range q.inLine() {
+		_, hasAgent := q.agents[entry.agent()]
+		if hasAgent && !agentsSeen[entry.agent()] {
+			s.publish(protocol.MessageOverload, req.Key, entry.value(), 0, req.Overload)
+		}
+		agentsSeen[entry.agent()] = true
 	}
 }
 

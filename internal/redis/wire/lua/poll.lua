@@ -12,7 +12,7 @@
 -- ARGV[5]     the eviction state; see evictions.lua
 -- ARGV[6]     the number of the key's counter, or '' without fencing
 -- ARGV[7]     '1' to tell other waiters what is free for them; 'idle' or 'longidle' to send that message
---               to the sets as well; else ''
+--               to the sets as well; 'overload:…' to send that text to the other agents as well; else ''
 -- ARGV[8]     the first slot to list; see read_from in vacancies.lua
 -- ARGV[9…]    for each entry: "TTL|value", its ticket, and its lifetime in ms, or 0 to remove it
 -- Result      the abstention that guard returns, or {now, counter, left, holder, free, others,
@@ -128,6 +128,22 @@ local function announce_idle(own_entries, free_count)
       agents_notified[agent_member(entry)] = true
       publish(value_of(entry), ARGV[7], key, value_of(entry), tostring(free_count), entry)
     end
+  end
+end
+
+-- announce_overload forwards the notice of an overload to each other agent in the queue. An older client
+-- without an agent would take the notice for the name of a waiter.
+local function announce_overload()
+  if string.sub(ARGV[7], 1, 8) ~= 'overload' then
+    return
+  end
+  local agents_seen = {[agent_of(locker, slots)] = true}
+  for entry in entries(queue) do
+    local agent = agent_member(entry)
+    if not agents_seen[agent] and in_queue(queue, agent) then
+      publish(value_of(entry), 'overload', key, value_of(entry), '0', ARGV[7])
+    end
+    agents_seen[agent] = true
   end
 end
 
@@ -255,6 +271,7 @@ if abstention or failure then
   return abstention or failure
 end
 purge_lapsed(queue)
+announce_overload()
 local own_entries = {}
 for i = 9, #ARGV, 3 do
   own_entries[ARGV[i]] = true

@@ -5,6 +5,7 @@
 -- It applies if all of this holds, and otherwise leaves the queue as it is:
 --   - A writer holds the lock, and the node votes.
 --   - The request has at most one entry, and the lock was not handed over to that entry.
+--   - The request has no message for other Lockers.
 --   - That entry and the first other one in the queue are of writers, and not of sets.
 --   - No member of the queue has lapsed.
 -- TestFastPathsOfQueues checks that the script does the same without this function.
@@ -17,7 +18,7 @@ local function poll_fast(keys, argv, ask_replicas, read_info, read_epoch_fields,
   local call = redis.call
   local key, queue = keys[1], keys[2]
   local own, own_ticket, lifetime, second_entry = argv[9], argv[10], argv[11], argv[12]
-  if argv[2] ~= '0' or second_entry or own and not is_single_writer(own) then
+  if argv[2] ~= '0' or #argv[7] > 1 or second_entry or own and not is_single_writer(own) then
     return nil
   end
   local holder = call('GET', key)

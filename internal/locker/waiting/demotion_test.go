@@ -1,0 +1,135 @@
+package waiting
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+)
+
+// stream is a series of calls with a deadline of 1 s that covers their work. Each arrives at a random Locker.
+type stream struct {
+	w       *world
+	t       *testing.T
+	random  *rand.Rand
+	lockers int
+	// request is what each call waits for, with its options.
+	request string
+	work    time.Duration
+}
+
+func newStream(t *testing.T, lockers int, request string, work time.Duration) *stream {
+	return &stream{w: newWorld(), t: t, random: rand.New(rand.NewPCG(1, 2)), lockers: lockers, request: request, work: work}
+}
+
+func (s *stream) mustRun(format string, args ...any) {
+	s.t.Helper()
+	if err := s.w.runActions(fmt.Sprintf(format, args...)); err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+// addCall starts a call, and returns it.
+func (s *stream) addCall() *caller {
+	s.t.Helper()
+	name := fmt.Sprintf("%c%d", 'b'+s.random.IntN(s.lockers), len(s.w.callers))
+	s.mustRun("%s waits %s deadline=1s hold=%v", name, s.request, s.work)
+	return s.w.caller(name)
+}
+
+// addCallsFor starts calls at random times, with the given mean interval.
+func (s *stream) addCallsFor(d, interval time.Duration) {
+	s.t.Helper()
+	for end := s.w.now.Add(d); s.w.now.Before(end); {
+		s.addCall()
+		s.mustRun("%v", time.Duration(s.random.ExpFloat64()*float64(interval)))
+	}
+}
+
+// finishedBetween returns how many calls have completed their work in an interval of the simulated time.
+func (s *stream) finishedBetween(from, to time.Duration) (finished int) {
+	for _, c := range s.w.callers {
+		if c.finishesAt.After(epoch.Add(from)) && !c.finishesAt.After(epoch.Add(to)) {
+			finished++
+		}
+	}
+	return finished
+}
+
+// The queue starts empty and fills up gradually. No call times out at first, because each acquires just before its
+// deadline. The longest runs outlast two demotion periods.
+func TestOverloadedQueueFinishesMostOfThePossibleWork(t *testing.T) {
+	const ms = time.Millisecond
+	loads := []struct {
+		work, duration time.Duration
+		factor         int
+	}{{20 * ms, 4 * time.Second, 4}, {50 * ms, 6 * time.Second, 2}, {200 * ms, 25 * time.Second, 4}, {200 * ms, 25 * time.Second, 2}}
+	for request, holders := range map[string]int{"x": 1, "p/2": 2, "x+y": 1} {
+		for _, lockers := range []int{1, 3, 20} {
+			for _, load := range loads {
+				t.Run(fmt.Sprintf("%s, %d Lockers, %v at %dx", request, lockers, load.work, load.factor), func(t *testing.T) {
+					t.Parallel()
+					s := newStream(t, lockers, request, load.work)
+					s.addCallsFor(load.duration, load.work/time.Duration(load.factor*holders))
+					const warmUp = 2 * time.Second
+					finished := s.finishedBetween(warmUp, load.duration)
+					possible := holders * int((load.duration-warmUp)/load.work)
+					t.Logf("%d of %d calls finished", finished, possible)
+					if 100*finished < 80*possible {
+						t.Error("too few calls finished")
+					}
+				})
+			}
+		}
+	}
+}
+
+// After the first 18 calls, a call arrives as often as one is served. Each of them waits for more than 900 ms.
+func TestLongBacklogThatFitsItsDeadlinesIsServedCompletely(t *testing.T) {
+	for _, request := range []string{"x", "p/1"} {
+		for _, lockers := range []int{1, 3, 20} {
+			t.Run(fmt.Sprintf("%s, %d Lockers", request, lockers), func(t *testing.T) {
+				s := newStream(t, lockers, request, 50*time.Millisecond)
+				for n := range 80 {
+					s.addCall()
+					if n >= 17 {
+						s.mustRun("53ms")
+					}
+				}
+				s.mustRun("1s")
+				if finished := s.finishedBetween(0, time.Hour); finished != 80 {
+					t.Errorf("%d of 80 calls finished", finished)
+				}
+			})
+		}
+	}
+}
+
+// Four workers take turns, and each waits for 600 ms. One slow holder starts a demotion period, in which some of them
+// time out. Those timeouts must not keep the period going.
+func TestWorkersStopMissingDeadlinesAfterTheDemotionPeriod(t *testing.T) {
+	for _, lockers := range []int{1, 2} {
+		s := newStream(t, lockers, "x", 200*time.Millisecond)
+		s.mustRun("z seizes x 1010ms")
+		var workers [4]*caller
+		for s.w.now.Sub(epoch) < 20*time.Second {
+			for i, c := range workers {
+				if c == nil || c.phase == done {
+					workers[i] = s.addCall()
+					s.mustRun("30ms")
+				}
+			}
+			s.mustRun("7ms")
+		}
+		var timeouts []time.Duration
+		for _, c := range s.w.callers {
+			if c.phase == done && c.finishesAt.IsZero() {
+				timeouts = append(timeouts, c.Deadline.Sub(epoch))
+			}
+		}
+		if len(timeouts) <= len(workers) || slices.Max(timeouts) > 13*time.Second {
+			t.Errorf("with %d Lockers, calls missed their deadlines at %v", lockers, timeouts)
+		}
+	}
+}
