@@ -19,6 +19,11 @@ type call struct {
 	served time.Duration
 	// blocksUntil is when the call stopped blocking other calls.
 	blocksUntil time.Duration
+	// demotableFrom is the time from which the waiter may be behind all others under overload. It equals served if the
+	// waiter keeps its place.
+	demotableFrom time.Duration
+	// mayLapseEarly is true if the waiter gave up, and its queue entry may have expired a few round trips before that.
+	mayLapseEarly bool
 }
 
 // waits reports whether the call is blocking, and may therefore join the queues.
@@ -36,6 +41,8 @@ type callChecker struct {
 	names []string
 	steps budget
 	found findings
+	// toleratedOvertaker is the only call that may overtake waiters just outside the bound in a tolerant run, or nil.
+	toleratedOvertaker *call
 }
 
 // checkEachCall checks that each call was served promptly and in order.
@@ -44,6 +51,7 @@ func (r run) checkEachCall(records []history.Record) findings {
 	cc.health = r.health(cc.timing, &cc.steps)
 	calls := cc.callsByName(records)
 	cc.names = slices.Sorted(maps.Keys(calls))
+	cc.markOverloadAllowances(calls)
 	faultFree := cc.withBounds(calls, cc.faultFree(), func(int) []interval { return cc.health.faultFree })
 	nearFault := cc.withBounds(calls, cc.nearFault(), cc.health.majority)
 	distinct := cc.distinct(calls)
@@ -168,10 +176,10 @@ func (bc *boundsChecker) checkCall(c *call) (ok bool) {
 		return !bc.findSpuriousFailure(c)
 	}
 	for _, s := range endingAfter(bc.applies(c.Client), c.Call) {
-		if s.from >= c.served || !bc.steps.spend(1) {
+		if s.from >= c.demotableFrom || !bc.steps.spend(1) {
 			break
 		}
-		wait := interval{max(s.from, c.Call), min(s.to, c.served)}
+		wait := interval{max(s.from, c.Call), min(s.to, c.demotableFrom)}
 		if c.Set > 0 && bc.findStarvedSet(c, wait) {
 			return false
 		}
@@ -186,8 +194,10 @@ func (bc *boundsChecker) checkCall(c *call) (ok bool) {
 func (bc *boundsChecker) findOvertaker(c *call, wait interval) bool {
 	// The end of the wait is not checked. Two permits that are granted together may arrive in either order, and a call
 	// that gives up leaves the queues before it returns.
-	if c.Mode == history.Permit || c.Kind == history.Try || wait.to < c.served {
+	if c.Mode == history.Permit || wait.to < c.served {
 		wait.to -= bc.grant
+	} else if c.gaveUp() {
+		wait.to -= bc.leavesQueuesWithin(c)
 	}
 	index := bc.indexes[c.Name]
 	later := index.order.overtaker(c.Mode, wait.from, bc.bounds)
@@ -198,7 +208,7 @@ func (bc *boundsChecker) findOvertaker(c *call, wait interval) bool {
 		// The waiter's own permit may have been split among callers.
 		wait.to -= bc.permitSplit
 	}
-	if later.served >= wait.to || bc.toleratesLostTurn(c, wait, later.served) {
+	if later.served >= wait.to || bc.toleratesLostTurn(c, wait, later.served) || bc.toleratesNarrowOvertaking(c, wait, later) {
 		return false
 	}
 	bc.found.add(Overtaken, recordList(c.Record, later.Record),

@@ -109,7 +109,7 @@ func (bc *boundsChecker) allowance(d *demand, idle interval) (allowed time.Durat
 		wasted = max(wasted, index.giveUpsBetween(idle.from, idle.to+bc.grant))
 	}
 	mostWasted := maxWastedTurns
-	if bc.plan.Cancel || bc.plan.MayUse(fault.DoFeature) { // The workload ends the wait of a Do by cancelling it.
+	if bc.cancelsCalls() {
 		mostWasted = maxWastedTurnsWithoutDeadlines
 	}
 	return allowed + time.Duration(min(wasted, mostWasted))*bc.grant

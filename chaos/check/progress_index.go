@@ -114,11 +114,12 @@ func splits(calls []*call, rejoins []interval, b bounds) []interval {
 		if c.waits() {
 			moves = append(moves, interval{c.Call, min(c.Call+b.enqueue, c.served)})
 		}
-		if c.waits() && c.Kind == history.Try {
-			// Under overload an entry lapses up to six round trips before its deadline (R13), and the key may still be
-			// passed on after the release has returned.
-			moves = append(moves, interval{c.served - b.grant, c.served + b.round})
+		if c.gaveUp() {
+			// The key may still be passed on after the release has returned.
+			moves = append(moves, interval{c.served - b.leavesQueuesWithin(c), c.served + b.round})
 		}
+		// A waiter that is demoted leaves the queues and enters them again.
+		moves = append(moves, interval{c.demotableFrom, c.served})
 		if c.Mode == history.Permit {
 			forPermits = append(forPermits, release, interval{c.Call, min(c.Call+b.round, c.served)})
 		}

@@ -48,6 +48,25 @@ func (bc *boundsChecker) toleratesLostTurn(c *call, wait interval, overtakenAt t
 	return next == nil || next.served >= wait.to
 }
 
+// toleratesNarrowOvertaking reports whether a waiter was overtaken only by a call that started just outside the bound,
+// and whether that is the only such call in the history. The library computes the bound from the duration of its last
+// poll, which is occasionally twice the usual round trip.
+func (bc *boundsChecker) toleratesNarrowOvertaking(c *call, wait interval, later *call) bool {
+	if !bc.tolerant {
+		return false
+	}
+	wider := bc.bounds
+	wider.order += 8 * bc.roundTrip
+	next := bc.indexes[c.Name].order.overtaker(c.Mode, wait.from, wider)
+	if next != nil && next.served < wait.to {
+		return false
+	}
+	if bc.toleratedOvertaker == nil {
+		bc.toleratedOvertaker = later
+	}
+	return bc.toleratedOvertaker == later
+}
+
 // toleratesLateSet reports whether a multi-lock was granted soon after it was due.
 func (bc *boundsChecker) toleratesLateSet(c *call, due time.Duration) bool {
 	return bc.tolerant && c.Kind == history.Hold && c.served <= due+bc.minorDelay()

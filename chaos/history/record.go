@@ -133,6 +133,11 @@ type Record struct {
 	Once    bool          `json:"once,omitempty"`
 	Granted time.Duration `json:"granted,omitempty"`
 
+	// Timeout is the time from Call until the deadline of the call's context. It is zero if the context has no deadline,
+	// or if the Wait option ends the call first. It applies to Hold and Try records of blocking calls, and is never set
+	// in histories from earlier versions.
+	Timeout time.Duration `json:"timeout,omitempty"`
+
 	// Features lists the features used by a Hold or Try, under the same names as in plans.
 	Features []string `json:"features,omitempty"`
 	// Early indicates that the lock was lost before its Lease or MaxHold had elapsed, for a reason other than Close. It

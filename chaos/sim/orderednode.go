@@ -79,6 +79,8 @@ type orderedNode struct {
 	sent map[uint64]uint64
 	// acquires holds the ordering key of each acquire at sentAt, by value.
 	acquires map[string]uint64
+	// polls holds the ordering key of each poll at sentAt, by lock key.
+	polls map[string]uint64
 	// repliedAt is the time of the latest reply.
 	repliedAt int64
 	// earlierReplies counts the replies at repliedAt that preceded the latest reply.
@@ -98,7 +100,7 @@ func (l *link) NewNode(o node.Options) (*node.Redis, node.Node) {
 	r := node.NewClient(l, o)
 	return r, &orderedNode{
 		Redis: r, link: l, skew: processSkew(l.network.plan, l.process.number),
-		sent: make(map[uint64]uint64), acquires: make(map[string]uint64),
+		sent: make(map[uint64]uint64), acquires: make(map[string]uint64), polls: make(map[string]uint64),
 	}
 }
 
@@ -138,8 +140,9 @@ func (o *orderedNode) Send(req node.Request, done func(node.Reply)) {
 		o.sentAt = now
 		clear(o.sent)
 		clear(o.acquires)
+		clear(o.polls)
 	}
-	orderingKey := o.keepAfterAcquire(req, mix(n.identify(req), uint64(op))<<8)
+	orderingKey := o.keepRequiredOrder(req, mix(n.identify(req), uint64(op))<<8)
 	forward := n.withoutMutex(func() {
 		o.Redis.Send(req, func(r node.Reply) { o.deliverReply(r, done) })
 	})
@@ -163,9 +166,10 @@ func ownValue(req node.Request) string {
 	return ""
 }
 
-// keepAfterAcquire returns the key by which a request is ordered among simultaneous requests. A release gets the key of
-// its acquire, which it must not overtake (see node.Node). Any other request keeps its own key.
-func (o *orderedNode) keepAfterAcquire(req node.Request, own uint64) uint64 {
+// keepRequiredOrder returns the key by which a request is ordered among simultaneous requests. A release gets the key of
+// its acquire, which it must not overtake (see node.Node). A handoff gets the key of a preceding poll, which restores
+// the queue entry of a call that passes the lock on. Any other request keeps its own key.
+func (o *orderedNode) keepRequiredOrder(req node.Request, own uint64) uint64 {
 	switch req.Op {
 	case node.Acquire:
 		o.acquires[req.Value] = own
@@ -176,6 +180,12 @@ func (o *orderedNode) keepAfterAcquire(req node.Request, own uint64) uint64 {
 	case node.Release:
 		if ofAcquire, found := o.acquires[req.Value]; found {
 			return ofAcquire
+		}
+	case node.Poll:
+		o.polls[req.Key] = own
+	case node.Pass:
+		if ofPoll, found := o.polls[req.Key]; found {
+			return ofPoll
 		}
 	}
 	return own

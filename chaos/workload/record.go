@@ -90,6 +90,7 @@ func (c *Client) Acquire(ctx context.Context, name string, how How) (Held, histo
 	how.retries = &r.Retries
 	waitCtx, stop := c.withWaitTimeout(ctx, cmp.Or(how.Patience, c.Patience))
 	defer stop()
+	r.Timeout = how.contextTimeout(waitCtx)
 	r.Call = c.Log.Now()
 	lock, err := c.Locker.Lock(waitCtx, name, how)
 	// The time is read first, because the client relies on the lock from this moment.
@@ -181,6 +182,7 @@ func (c *Client) downgrade(lock Held, d Downgrader, r *history.Record) (ok bool)
 	r.Return = writer.End
 	r.Token = lock.Token()
 	r.Granted = 0
+	r.Timeout = 0
 	// The exclusive hold has recorded the retries. Counting them twice would raise the allowed cost.
 	r.Retries = 0
 	reportHold(c.Began, lock, *r)

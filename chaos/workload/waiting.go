@@ -73,3 +73,17 @@ func (c *Client) withWaitTimeout(ctx context.Context, timeout time.Duration) (co
 		cancel()
 	}
 }
+
+// contextTimeout returns the value of history.Record.Timeout for a call that starts now. A Do gets a context without a
+// deadline; see lockWithDo.
+func (how How) contextTimeout(ctx context.Context) time.Duration {
+	deadline, ok := ctx.Deadline()
+	if !ok || how.Try || how.Way == Do && len(how.With) == 0 {
+		return 0
+	}
+	timeout := time.Until(deadline)
+	if how.Wait > 0 && how.Wait <= timeout {
+		return 0
+	}
+	return max(timeout, 0)
+}
