@@ -38,16 +38,20 @@ func (m *meter) hold(work func(), unlock unlocker) {
 	}
 	work()
 	m.holders.Add(-1)
-	window := m.to.Sub(m.from)
-	first := began.Sub(m.from)
-	last := time.Since(m.from)
-	m.heldNanos.Add(int64(max(0, min(last, window)-max(first, 0))))
-	if first >= 0 && first < window {
+	m.heldNanos.Add(int64(m.withinWindow(began, time.Now())))
+	if !began.Before(m.from) && began.Before(m.to) {
 		m.grants.Add(1)
 	}
 	if unlock(context.Background()) != nil {
 		m.failed.Add(1)
 	}
+}
+
+// withinWindow returns how much of the time from began to ended lies within the window.
+func (m *meter) withinWindow(began, ended time.Time) time.Duration {
+	first := max(began.Sub(m.from), 0)
+	last := min(ended.Sub(m.from), m.to.Sub(m.from))
+	return max(last-first, 0)
 }
 
 // loop repeatedly acquires the lock and runs work, until ctx is cancelled or lock fails.
