@@ -38,7 +38,7 @@ func (c *call) acceptGrant(wakeup waitqueue.Wakeup) (*claim.Refusal, error) {
 // The key must match this call's options, have a fencing token, and have most of its validity left.
 func (c *call) canKeepGrant(grant *waiting.Grant) bool {
 	for _, fromNode := range grant.Nodes {
-		if fromNode.MessageReceived && fromNode.Token == 0 && c.settings().Fencing {
+		if fromNode.IsVote() && fromNode.Token == 0 && c.settings().Fencing {
 			// The previous holder used WithoutFencing, so its handoff did not produce a fencing token.
 			return false
 		}
@@ -52,9 +52,9 @@ func (c *call) canKeepGrant(grant *waiting.Grant) bool {
 	return grant.UsableUnchanged && age <= min(maxAge, c.settings().MinQuarantine/2)
 }
 
-// holdGrantedKeyAsIs makes a key that was handed over the call's lock. Each node that reported the handoff counts
-// as a yes vote, and validity counts from grant.ValidFrom. No request is sent, unless the fencing token has to be
-// written back to the nodes.
+// holdGrantedKeyAsIs makes a key that was handed over the call's lock. Each recent message about the handoff
+// counts as a yes vote, and validity counts from grant.ValidFrom. No request is sent, unless the fencing token has to
+// be written back to the nodes.
 func (c *call) holdGrantedKeyAsIs(grant *waiting.Grant, handedOver *claim.Claim) error {
 	if !c.Claims.Track(handedOver) {
 		c.Waiters.GiveBack(handedOver)
@@ -62,10 +62,10 @@ func (c *call) holdGrantedKeyAsIs(grant *waiting.Grant, handedOver *claim.Claim)
 	}
 	votes := make([]quorum.Vote, len(grant.Nodes))
 	for i, fromNode := range grant.Nodes {
-		if fromNode.MessageReceived {
+		if fromNode.IsVote() {
 			votes[i] = quorum.Granted
 		} else {
-			// This node may still hand the key over.
+			// This node may have the key, or may still hand it over.
 			votes[i] = quorum.Unknown
 		}
 	}

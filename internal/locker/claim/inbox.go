@@ -98,9 +98,10 @@ func (in *inbox) HandleMessage(i int, message node.Message) (used bool) {
 	c.mu.Lock()
 	switch message.Kind {
 	case node.Granted:
-		// The lock is already held through a majority. This node's handoff has merely come later.
+		// The lock is already held through a majority. The age of this message is unknown, so it does not prove
+		// that the node still stores the token (R10).
 		in.reportsByNode[i].nextWaiter = message.Next
-		c.presence.Handed(i, message.Token)
+		c.presence.Handed(i, 0)
 	case node.Waits:
 		in.reportsByNode[i].nextWaiter = message.Next
 	case node.Forced:

@@ -10,6 +10,7 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/waiting"
 	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/quorum"
 )
 
 // In a string of replies, each G is a node that grants the request.
@@ -75,6 +76,22 @@ func TestHandOverCountsOnTheNodesThatHaveReportedIt(t *testing.T) {
 		require.Equal(f, "on all nodes", c.IsOnAllNodesLocked(), false)
 		f.publish(2, node.Granted, "x", c)
 		require.Equal(f, "on all nodes", c.IsOnAllNodesLocked(), true)
+	})
+}
+
+// Only node 1 has reported the highest token in time. The message of node 2 has an unknown age, so it does not complete
+// the majority for that token (R10).
+func TestLateHandOverMessageDoesNotProveTheToken(t *testing.T) {
+	runWithNodes(t, "the token is written back", 3, func(f *fixture) {
+		reports := []waiting.NodeGrant{{MessageReceived: true, Token: 6}, {MessageReceived: true, Token: 7}, {}}
+		c := f.FromGrant(&waiting.Grant{Key: "x", Value: "value", TTL: shortTTL, Nodes: reports})
+		f.nodes[2].publish(node.Message{Kind: node.Granted, Key: "x", Value: c.Value(), Token: 7})
+		bid := f.NewBid(c.FirstRequest(), time.Now(), []*claim.Claim{c})
+		bid.SendWithKnownVotes([]quorum.Vote{quorum.Granted, quorum.Granted, quorum.Unknown})
+		confirmed := startCall(func() error { return bid.Confirm(f.Context(), nil) })
+		f.assertSent("fence | - | fence")
+		f.answer("G.G")
+		require.NoError(f, <-confirmed)
 	})
 }
 

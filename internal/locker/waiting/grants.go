@@ -45,11 +45,13 @@ type Grant struct {
 type NodeGrant struct {
 	// MessageReceived is true if the node's message about the handoff has arrived.
 	MessageReceived bool
-	// Token is the fencing token that the node issued with the handoff.
+	// Token is the fencing token that the node issued with the handoff. It is 0 if the message is too old to be a vote.
 	Token uint64
 	// Next is the ID of the next waiter in the node's queue, or "" if the node has named none.
 	Next string
 
+	// isTooOld is true if validFrom precedes the ValidFrom of the Grant.
+	isTooOld bool
 	// foundByPoll is true if a poll has found the granted value on the node.
 	foundByPoll bool
 	// validFrom is a local time such that the node keeps the key for at least a TTL after it. It is zero if the
@@ -61,6 +63,9 @@ type NodeGrant struct {
 	// there is none.
 	otherLockersFirstTicket uint64
 }
+
+// IsVote reports whether the node's message counts toward the majority that the validity of the Grant rests on.
+func (n NodeGrant) IsVote() bool { return n.MessageReceived && !n.isTooOld }
 
 // trackedGrant tracks a key that was handed over to this Locker, from the first report of a node until the key is
 // given to a call or released.
@@ -210,6 +215,28 @@ func (g *trackedGrant) countNodes(predicate func(NodeGrant) bool) (count int) {
 	return count
 }
 
+// countNewestMessages sets ValidFrom to the latest time that a majority of the messages supports, and discards the
+// votes and tokens of older messages. The recipient checks only the age of ValidFrom, so the node of an older message
+// may since have lost its data and caught up without the token (R10).
+//
+// Counting from the oldest message would be safe too, but one slow node would then cost the handoff a round trip.
+func (g *trackedGrant) countNewestMessages(majority int) {
+	var validFrom []time.Time
+	for _, n := range g.Nodes {
+		if n.MessageReceived {
+			validFrom = append(validFrom, n.validFrom)
+		}
+	}
+	slices.SortFunc(validFrom, time.Time.Compare)
+	g.ValidFrom = validFrom[len(validFrom)-majority]
+	for i := range g.Nodes {
+		if n := &g.Nodes[i]; n.MessageReceived && n.validFrom.Before(g.ValidFrom) {
+			n.isTooOld = true
+			n.Token = 0
+		}
+	}
+}
+
 // deliverOrReturnGrant gives a handed-over key to a waiting call. If no call should get the key, or too few nodes
 // have it, the key is released or passed on instead.
 //
@@ -223,15 +250,8 @@ func (a *agent) deliverOrReturnGrant(grant *trackedGrant) {
 		a.returnGrant(grant)
 		return
 	}
-	var validFrom []time.Time
-	for _, n := range grant.Nodes {
-		if n.MessageReceived {
-			validFrom = append(validFrom, n.validFrom)
-		}
-	}
-	if len(validFrom) >= majority {
-		slices.SortFunc(validFrom, time.Time.Compare)
-		grant.ValidFrom = validFrom[len(validFrom)-majority]
+	if grant.messageCount() >= majority {
+		grant.countNewestMessages(majority)
 		isValid := !grant.ValidFrom.IsZero() && !grant.mayBeDeleted
 		grant.UsableUnchanged = isValid && a.grantFitsRecipientWithoutRewrite(grant, recipient)
 	}

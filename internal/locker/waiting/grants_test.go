@@ -2,6 +2,7 @@ package waiting
 
 import (
 	"testing"
+	"time"
 
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/protocol"
@@ -89,6 +90,36 @@ func TestForceUnlockOfAPendingGrantRequiresARewrite(t *testing.T) {
 		}
 		if got := wakeups[0].Grant.UsableUnchanged; got == isForced {
 			t.Errorf("forced: %v, UsableUnchanged: %v", isForced, got)
+		}
+	}
+}
+
+// Node 0 reports an earlier waiter, so the agent waits for all three messages. The node of an old message may have lost
+// its data since, so its token must not count (R10). The other two messages still make a usable grant.
+func TestMessageThatIsTooOldToVoteHasNoToken(t *testing.T) {
+	for _, isOld := range []bool{false, true} {
+		w := mustSimulate(t, "a holds x, b waits x, 10ms")
+		m := w.locker("b").machine
+		value := protocol.Stem(w.caller("b").Values[0]) + "handover"
+		for i := range nodes {
+			granted := node.Message{Kind: node.Granted, Key: "x", Value: value, Token: 7, At: w.peek(i, Topic{Key: "x"}).Now}
+			if i == 0 {
+				granted.Rival = 1
+			}
+			if i == 0 && isOld {
+				granted.At -= uint64(time.Minute.Microseconds())
+			}
+			m.HandleMessage(w.now, i, granted)
+		}
+		wakeups := m.TakeEffects().Wakeups
+		if len(wakeups) != 1 || !wakeups[0].Grant.UsableUnchanged {
+			t.Fatalf("old: %v, got %+v, want one usable grant", isOld, wakeups)
+		}
+		for i, fromNode := range wakeups[0].Grant.Nodes {
+			counts := i > 0 || !isOld
+			if !fromNode.MessageReceived || fromNode.IsVote() != counts || (fromNode.Token == 7) != counts {
+				t.Errorf("old: %v, node %d: %+v", isOld, i, fromNode)
+			}
 		}
 	}
 }
