@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/locker/broadcast"
 	"github.com/quorumlock/redlock/internal/locker/claim"
 	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/internal/locker/held"
@@ -21,13 +22,15 @@ func (a *Acquirer) Resume(ctx context.Context, name, value string, options setti
 	}
 	options.Shared = protocol.IsReader(value)
 	c := a.newCall(ctx, options, name)
-	if err := c.replaceValue(value); err != nil {
+	err := c.replaceValue(value)
+	if wasRevoked(err) {
+		// The ForceUnlock has ended the lock, so the old value must not remain where the rollback has restored it.
+		c.releaseReplacedValue(value)
+	}
+	if err != nil {
 		return nil, c.emitEndAndConvertError(err)
 	}
-	// The release also deletes the old value on any node that has not replaced it.
-	release := a.Group.NewGather(protocol.Release{Key: c.targets[0].key, Value: value, RepeatFor: options.TTL}.Request())
-	release.LimitPatience(c.patienceLeft())
-	release.Send()
+	release := c.releaseReplacedValue(value)
 	c.emitEnd(nil)
 
 	// Wait until the nodes know that this Resume has won. Before that, they tell a competing Resume to try
@@ -36,6 +39,16 @@ func (a *Acquirer) Resume(ctx context.Context, name, value string, options setti
 	timeout := time.After(time.Until(handle.Until()) / 2)
 	_ = a.Group.AwaitUntil(ctx, release.Decided(), timeout)
 	return handle, nil
+}
+
+// releaseReplacedValue starts to release the old value of a Resume. That also deletes the value on any node that has
+// not replaced it.
+func (c *call) releaseReplacedValue(oldValue string) *broadcast.Broadcast {
+	req := protocol.Release{Key: c.targets[0].key, Value: oldValue, RepeatFor: c.options.TTL}.Request()
+	release := c.Group.NewGather(req)
+	release.LimitPatience(c.patienceLeft())
+	release.Send()
+	return release
 }
 
 // replaceValue takes over a lock by replacing its oldValue with a new value. On success the caller must release

@@ -13,6 +13,14 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
+// errRevoked is the error of an attempt whose value a ForceUnlock has deleted before it became a held lock.
+var errRevoked = errs.Detail(errs.ErrLost, claim.ErrRevoked)
+
+func wasRevoked(err error) bool {
+	refusal := claim.AsRefusal(err)
+	return refusal != nil && refusal.Err == errRevoked
+}
+
 // attemptName makes one attempt to lock a single name.
 func (c *call) attemptName() error { return c.roundWithCatchUp(c.targets) }
 
@@ -39,11 +47,27 @@ func (c *call) roundWithCatchUp(targets []target) (err error) {
 	return err
 }
 
-// round asks all nodes once for the locks in targets, and takes all of them or none. Each node gets a single
+// round asks all nodes for the locks in targets, and takes all of them or none. Each node gets a single
 // request for all the locks, so they succeed or fail together. Afterwards each is an ordinary, separate lock.
+//
+// If a ForceUnlock deletes a value just after the nodes have granted it, round asks again, because only the nodes know
+// whether the lock is now free or held. A Resume has nothing left to take over, and fails.
 //
 // The error is a *claim.Refusal, errOverloaded, ErrWaitOver, ErrClosed, ErrConfig, or the error of ctx.
 func (c *call) round(targets []target) error {
+	for {
+		err := c.bidOnce(targets)
+		if !wasRevoked(err) || c.resumedValue != "" {
+			return err
+		}
+		if err := c.awaitRollBack(claim.AsRefusal(err)); err != nil {
+			return err
+		}
+	}
+}
+
+// bidOnce sends one request for the locks in targets, with new values. It returns the same errors as round.
+func (c *call) bidOnce(targets []target) error {
 	if err := c.Group.CheckOpen(c.ctx); err != nil {
 		return err
 	}
@@ -61,6 +85,11 @@ func (c *call) round(targets []target) error {
 	claims := c.appendNewClaims(make([]*claim.Claim, 0, 1), targets)
 	if !c.Claims.Track(claims...) {
 		return errs.ErrClosed
+	}
+	if c.settings().Revocation {
+		for _, newClaim := range claims {
+			newClaim.OpenInbox()
+		}
 	}
 	bid := c.newBid(requestFor(claims), c.Group.Clock.Now(), claims)
 	if needsAdmission {
@@ -162,6 +191,9 @@ func (c *call) holdIfWon(targets []target, bid *claim.Bid) error {
 	}
 	if err := bid.Confirm(c.ctx, c.attemptTimeout()); err != nil {
 		return err
+	}
+	if slices.ContainsFunc(bid.Claims, (*claim.Claim).IsRevoked) {
+		return &claim.Refusal{Err: errRevoked}
 	}
 	for i := range targets {
 		acquisition := held.Acquisition{

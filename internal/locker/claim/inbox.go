@@ -10,6 +10,9 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
+// ErrRevoked is the reason for the loss of a lock whose value a ForceUnlock has deleted.
+var ErrRevoked = errors.New("the lock was forcibly released")
+
 // Holder is the held lock that owns a value. It is notified if a ForceUnlock deletes the value.
 type Holder interface {
 	// Lose ends the lock as lost, for the given reason.
@@ -40,6 +43,12 @@ func newInbox(c *Claim) *inbox {
 	return &inbox{claim: c, reportsByNode: make([]nodeReport, c.registry.group.Size())}
 }
 
+// isRevokedLocked reports whether so many nodes have announced a ForceUnlock that no majority can have the value.
+func (in *inbox) isRevokedLocked() bool {
+	mayHaveKey := func(r *nodeReport) bool { return !r.forceUnlocked }
+	return !broadcast.IsMajority(in.reportsByNode, mayHaveKey)
+}
+
 // FromGrant makes the Claim for a key that its previous holder has handed over to this Locker. The Claim receives
 // the nodes' later messages about the key. It has not been passed to Track yet.
 func (r *Registry) FromGrant(grant *waiting.Grant) *Claim {
@@ -56,16 +65,37 @@ func (r *Registry) FromGrant(grant *waiting.Grant) *Claim {
 	return c
 }
 
+// OpenInbox starts to collect the nodes' messages about the value, until Release or Detach. Call it before the first
+// request is sent, because the message about a ForceUnlock can overtake the reply that grants the value.
+func (c *Claim) OpenInbox() {
+	c.inbox = newInbox(c)
+	c.registry.subscriptions.Register(c.Value(), c.inbox)
+}
+
 // ListenLocked lets a held lock receive the nodes' messages, which announce waiters and a ForceUnlock. holder is
-// notified of the latter. A lock that is not receiving messages yet starts only if the Locker is subscribed.
+// notified of the latter, even if it was announced before this call. A lock that is not receiving messages yet starts
+// only if the Locker is subscribed.
 func (c *Claim) ListenLocked(holder Holder) {
 	if c.inbox == nil && c.registry.subscriptions.Subscribed() {
-		c.inbox = newInbox(c)
-		c.registry.subscriptions.Register(c.Value(), c.inbox)
+		c.OpenInbox()
 	}
-	if c.inbox != nil {
-		c.inbox.holder = holder
+	if c.inbox == nil {
+		return
 	}
+	c.inbox.holder = holder
+	if c.inbox.isRevokedLocked() {
+		go holder.Lose(ErrRevoked) // Lose needs the mutex that the caller holds.
+	}
+}
+
+// IsRevoked reports whether the nodes have announced a ForceUnlock that leaves the value without a majority.
+func (c *Claim) IsRevoked() bool {
+	if c.inbox == nil {
+		return false
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.inbox.isRevokedLocked()
 }
 
 // Listens reports whether the claim receives messages.
@@ -107,12 +137,11 @@ func (in *inbox) HandleMessage(i int, message node.Message) (used bool) {
 	case node.Forced:
 		in.reportsByNode[i].forceUnlocked = true
 	}
-	stillHasKey := func(r *nodeReport) bool { return !r.forceUnlocked }
-	revoked := message.Kind == node.Forced && !broadcast.IsMajority(in.reportsByNode, stillHasKey)
+	revoked := message.Kind == node.Forced && in.isRevokedLocked()
 	holder := in.holder
 	c.mu.Unlock()
 	if revoked && holder != nil {
-		holder.Lose(errors.New("the lock was forcibly released"))
+		holder.Lose(ErrRevoked)
 	}
 	return true
 }

@@ -147,10 +147,15 @@ func TestHolderLearnsWhenAForceUnlockLeavesNoMajority(t *testing.T) {
 		f.publish(1, node.Forced, "x", c)
 		require.Equal(f, "losses", holder.losses, 0)
 	})
-	runWithNodes(t, "a claim without a holder ignores the messages", 3, func(f *fixture) {
+	runWithNodes(t, "a holder that listens later is told too", 3, func(f *fixture) {
 		c := f.claimFromTwoOfThreeHandoffs(shortTTL)
 		f.publish(0, node.Forced, "x", c)
+		require.Equal(f, "revoked after one node", c.IsRevoked(), false)
 		f.publish(1, node.Forced, "x", c)
+		require.Equal(f, "revoked after two nodes", c.IsRevoked(), true)
+		holder := new(lossCounter)
+		c.ListenLocked(holder)
 		f.assertSent("- | - | -")
+		require.Equal(f, "losses", holder.losses, 1)
 	})
 }

@@ -10,7 +10,8 @@
 //  2. A [Bid] is a broadcast that sets or extends the value (bid.go). If it succeeds, [Bid.Confirm] ensures that a
 //     majority has the same fencing token (fence.go) and that validity remains (confirm.go). The renewals of many
 //     claims are sent together, as a bundle (bundle.go).
-//  3. While the lock is held, the claim's inbox collects the nodes' messages about it (inbox.go).
+//  3. While the lock is held, the claim's inbox collects the nodes' messages about it (inbox.go). After a handoff, and
+//     with WithRevocation, it starts before the lock is held.
 //  4. [Claim.Release] deletes the value from every node that may store it, or hands the key off to a waiter
 //     (release.go). During a MinHold it replaces the value with a placeholder, which has no holder and expires with the
 //     MinHold (minhold.go). outcome.go evaluates the replies.

@@ -145,7 +145,7 @@ func (t *Table) Hold(ctx context.Context, a Acquisition) (*Handle, error) {
 	if l.needsEarlyRepairLocked() {
 		l.renewal.checksForGaps = !l.renewal.isAutomatic
 		delay := min(maxEarlyRepairDelay, l.ttl/20)
-		t.renewals.Set(&l.renewal.entry, t.group.Clock.Now().Add(delay))
+		t.renewals.SetNoLaterThan(&l.renewal.entry, t.group.Clock.Now().Add(delay))
 	}
 	return newHandle(l, a.Anchor), nil
 }

@@ -95,6 +95,10 @@ func (l *Lock) scheduleExpiryAndRenewalLocked(roundStart, now time.Time) {
 	if l.renewal.repairIsBlocked {
 		l.scheduleRepairLocked()
 	}
+	// This comes last, because the steps above may have undone a concurrent CheckForMissedRevocations.
+	if t.mayHaveMissedRevocation(roundStart) {
+		t.renewals.SetNoLaterThan(&l.renewal.entry, now)
+	}
 }
 
 // renewalInterval returns slightly less than a third of the TTL. A node that misses two renewals must receive the third

@@ -65,6 +65,9 @@ type Table struct {
 	// locksByValue has every lock whose keys have not been released yet.
 	locksByValue map[string]*Lock
 
+	// subscribedAt is when the subscriptions last began to work on a majority. It is set only with WithRevocation.
+	subscribedAt time.Time
+
 	// longLocksCheckedAt is when CheckLongLocks last had the long locks checked.
 	longLocksCheckedAt time.Time
 
@@ -176,10 +179,22 @@ func (t *Table) CheckForMissedRevocations() {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	now := t.group.Clock.Now()
+	t.subscribedAt = t.group.Clock.Now()
 	for _, l := range t.locksByValue {
-		t.renewals.SetNoLaterThan(&l.renewal.entry, now)
+		t.renewals.SetNoLaterThan(&l.renewal.entry, t.subscribedAt)
 	}
+}
+
+// mayHaveMissedRevocation reports whether the subscriptions began to work only after a round had started.
+// CheckForMissedRevocations cannot renew a lock that is being acquired, renewed or downgraded, and the replies to that
+// round may be older than a ForceUnlock.
+func (t *Table) mayHaveMissedRevocation(roundStart time.Time) bool {
+	if !t.group.Settings.Revocation {
+		return false
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return roundStart.Before(t.subscribedAt)
 }
 
 // queueLoss adds a lock to t.lostLocksToProcess, and starts the goroutine processLosses unless it is running.
