@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/locker/held"
 	"github.com/quorumlock/redlock/internal/opaque"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 // Callbacks contains the functions called by [Election.RunGracefully] and [Election.Run]. Any of them may be nil.
@@ -32,6 +33,12 @@ var ErrStillWorking = errors.New("leader: its term is over, and OnStartedLeading
 // Run campaigns for leadership and invokes the callbacks until ctx is cancelled. If leadership is lost, it campaigns
 // again as soon as OnStartedLeading has returned.
 //
+// If the candidate resigns from two or more short terms in a row, as during a database outage, Run backs off before it
+// campaigns again. A term is short if it ends, and OnStartedLeading returns, within one second (or a tenth of the TTL,
+// if that is less). The pause is 0.5 to 1 s at first, and doubles up to 5 to 10 s. A longer term resets it, as does a
+// minute without a term. During the pause, the candidate neither holds the lock nor waits for it, so other candidates
+// are not delayed. Cancelling ctx ends the pause immediately.
+//
 // Run resigns within one TTL of cancellation, so a slow OnStartedLeading can still be running when the next leader
 // takes over. Use [Election.RunGracefully] to prevent this.
 //
@@ -48,10 +55,9 @@ func (e *Election) Run(ctx context.Context, c Callbacks) error {
 	return e.run(ctx, c, drainWithinValidity)
 }
 
-// RunGracefully campaigns and calls the Callbacks like [Election.Run], but after ctx is
-// cancelled it keeps renewing the lock until OnStartedLeading returns. It then resigns and
-// returns nil. There is no time limit: a callback that never returns blocks the other
-// candidates until the process exits or the Locker is closed.
+// RunGracefully campaigns, backs off and calls the Callbacks like [Election.Run], but after ctx is cancelled it keeps
+// renewing the lock until OnStartedLeading returns. It then resigns and returns nil. There is no time limit: a callback
+// that never returns blocks the other candidates until the process exits or the Locker is closed.
 //
 // The lock can still be lost during shutdown. The callback's ctx is already cancelled by
 // then, so use [Term.Context] for the remaining work. If the callback is still running a
@@ -87,6 +93,8 @@ func (e *Election) run(ctx context.Context, c Callbacks, policy drainPolicy) err
 			}
 		})
 	}
+	group := opaque.Pointer(e.locker).Acquirer().Group
+	pauses := backoff{minLongTerm: group.Settings.Heartbeat()}
 	for ctx.Err() == nil {
 		term, err := e.Campaign(ctx)
 		switch {
@@ -95,12 +103,16 @@ func (e *Election) run(ctx context.Context, c Callbacks, policy drainPolicy) err
 		case err != nil:
 			return err
 		}
+		termStart := time.Now()
 		requestLeaderCheck(refresh)
 		err = term.runLeaderCallbacks(ctx, c, policy)
 		requestLeaderCheck(refresh)
 		if err != nil {
 			return err
 		}
+		resigned := errors.Is(term.lock().Err(), redlock.ErrReleased)
+		// If ctx is cancelled or the Locker is closed during the pause, the next iteration reports that.
+		_ = group.Sleep(ctx, pauses.pauseAfterTerm(termStart, resigned))
 	}
 	return nil
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"database/sql"
 	"log"
-	"time"
 
 	"github.com/quorumlock/redlock/fence"
 	"github.com/quorumlock/redlock/leader"
@@ -12,22 +11,15 @@ import (
 
 const schema = `CREATE TABLE journal (n INTEGER PRIMARY KEY, term BIGINT NOT NULL)`
 
-// cooldown is how long a candidate waits after its term before campaigning again. Without it, a failure that
-// affects every host, such as a database outage, would cause hundreds of elections per second.
-const cooldown = time.Second
-
 // campaign takes part in the election until ctx is cancelled, and calls work whenever it is elected. It resigns
-// when work returns, so that another candidate can take over immediately.
+// when work returns, so that another candidate can take over immediately. If work keeps failing, as during a database
+// outage, RunGracefully backs off between terms.
 func campaign(ctx context.Context, e *leader.Election, work func(ctx context.Context, term *leader.Term) error) error {
 	return e.RunGracefully(ctx, leader.Callbacks{OnStartedLeading: func(leading context.Context, term *leader.Term) {
 		if err := work(leading, term); err != nil && leading.Err() == nil {
 			log.Print("resigning: ", err)
 		}
 		_ = term.Resign(ctx) // On failure, the lock is already lost or expires after its TTL.
-		select {             // The next campaign starts when this callback returns.
-		case <-time.After(cooldown):
-		case <-ctx.Done():
-		}
 	}})
 }
 
