@@ -55,13 +55,15 @@ func (r *clientReview) checkNode(client redis.UniversalClient) error {
 	return r.reportMismatch(r.compareKeys(single, pipelined.Key, pipelineAdvice))
 }
 
-// checkBehindSentinel reviews a client from redis.NewFailoverClusterClient, whose hooks the Locker skips.
+// checkBehindSentinel reviews a client from redis.NewFailoverClusterClient, whose hooks the Locker skips. It does so
+// with or without WithoutHooks, so a dropped prefix is never an error.
 func (r *clientReview) checkBehindSentinel(client *redis.ClusterClient) error {
 	lockerKey, err := r.checkServerClients(client)
 	if err != nil {
 		return err
 	}
-	return r.reportMismatch(r.compareKeys(r.probeCommand(client), lockerKey, "pass a redis.NewFailoverClient, and do not use WithoutHooks"))
+	r.warn(r.compareKeys(r.probeCommand(client), lockerKey, "pass a redis.NewFailoverClient, and do not use WithoutHooks"))
+	return nil
 }
 
 // checkVoters reviews the client of cluster voters, which skip its hooks. All voters do so, with or without WithoutHooks,
@@ -99,7 +101,12 @@ func (r *clientReview) probe(client redis.UniversalClient) (single, pipelined us
 	if r.settings.SkipsHooks {
 		return single, userclient.Probe{Key: userclient.SampleKey}
 	}
-	return single, userclient.ProbePipeline(client, r.settings.NodeTimeout)
+	pipelined = userclient.ProbePipeline(client, r.settings.NodeTimeout)
+	if pipelined.Panic != nil {
+		// The hook may only reject keys that lack the application's prefix, which the Locker's own keys have.
+		pipelined.Panic = userclient.PanicOnKey(client, r.settings.NodeTimeout, r.settings.Keys.Key(userclient.SampleKey))
+	}
+	return single, pipelined
 }
 
 // probeCommand warns if the result may be incomplete. Every reviewed client passes through it.

@@ -31,9 +31,8 @@ import (
 // redis.NewUniversalClient returns a failover cluster client when MasterName is combined with RouteByLatency,
 // RouteRandomly or IsClusterMode. For this type of client, the Locker opens its own connections and does not run the
 // client's hooks. If the hooks add a key prefix, pass the prefix to [WithNamespace]. Otherwise NewUniversal logs a
-// warning or, if [WithoutHooks] is set, returns [ErrConfig]. With WithBestEffort, requests are sent through the client,
-// and the restrictions of best-effort mode on a cluster apply: List is not supported, and all names in a multi-lock
-// must share a hash tag ({tag}).
+// warning. With WithBestEffort, requests are sent through the client, and the restrictions of best-effort mode on a
+// cluster apply: List is not supported, and all names in a multi-lock must share a hash tag ({tag}).
 //
 // NewUniversal returns the same errors as New and NewCluster.
 func NewUniversal(client redis.UniversalClient, opts ...Option) (*Locker, error) {

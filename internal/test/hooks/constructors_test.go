@@ -96,7 +96,7 @@ func TestConstructorsCheckHooks(t *testing.T) {
 		"routed, harmless hook":        {client: routedClient},
 		"routed, prefix":               {client: routedClient, hook: prefixes, wantWarning: namespaceAdvice},
 		"routed, prefix, wrapped":      {client: wrappedRoutedClient, hook: prefixes, wantWarning: namespaceAdvice},
-		"routed, prefix, WithoutHooks": {client: routedClient, hook: prefixes, option: withoutHooks, wantError: namespaceAdvice},
+		"routed, prefix, WithoutHooks": {client: routedClient, hook: prefixes, option: withoutHooks, wantWarning: namespaceAdvice},
 		"routed, prefix, namespace":    {client: routedClient, hook: prefixes, option: namespace},
 		"routed, prefix, best effort":  {client: routedClient, hook: prefixes, option: bestEffort},
 		"routed, prefix, key prefix":   {client: routedClient, hook: prefixes, option: keyPrefix, wantWarning: "from WithKeyPrefix"},
@@ -158,6 +158,22 @@ func TestWrappedClientWorksIfOnlySingleCommandsWithKeysPanic(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		needsTenant := hook{single: keyRewritingHook(func(string) string { panic("no tenant") }).single}
 		locker := newLocker(t, wrapClients(newClients(t, newFleet(t), needsTenant)))
+		require.NoError(t, locker.Do(t.Context(), "job", doNothing))
+	})
+}
+
+// A hook that enforces a key prefix panics on the plain sample key, but never on the keys of a Locker in that namespace.
+func TestHookMayRejectKeysOutsideTheNamespace(t *testing.T) {
+	requiresPrefix := keyRewritingHook(func(key string) string {
+		if !strings.HasPrefix(key, "prod:") {
+			panic("foreign key " + key)
+		}
+		return key
+	})
+	synctest.Test(t, func(t *testing.T) {
+		clients := newClients(t, newFleet(t), requiresPrefix)
+		assertNewFails(t, "foreign key", clients)
+		locker := newLocker(t, clients, redlock.WithNamespace("prod:"))
 		require.NoError(t, locker.Do(t.Context(), "job", doNothing))
 	})
 }

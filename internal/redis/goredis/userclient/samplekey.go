@@ -22,7 +22,7 @@ type Probe struct {
 
 // ProbeCommand probes the hooks for single commands.
 func ProbeCommand(client redis.UniversalClient, timeout time.Duration) Probe {
-	return probeSingle(client, timeout, newScript())
+	return probeSingle(client, timeout, newScript(SampleKey))
 }
 
 // PanicOnSetup returns the panic of a hook for HELLO, with which go-redis sets up each connection.
@@ -52,7 +52,16 @@ func probeSingle(client redis.UniversalClient, timeout time.Duration, sample red
 
 // ProbePipeline probes the hooks for pipelines.
 func ProbePipeline(client redis.UniversalClient, timeout time.Duration) Probe {
-	key := SampleKey
+	return probePipelined(client, timeout, SampleKey)
+}
+
+// PanicOnKey returns the panic of a hook for a pipeline that has a script with this key.
+func PanicOnKey(client redis.UniversalClient, timeout time.Duration, key string) error {
+	return probePipelined(client, timeout, key).Panic
+}
+
+func probePipelined(client redis.UniversalClient, timeout time.Duration, key string) Probe {
+	sample := newScript(key)
 	run := func(_ context.Context, cmds []redis.Cmder) error {
 		for _, cmd := range cmds {
 			key = keyOfScript(cmd, key)
@@ -64,13 +73,13 @@ func ProbePipeline(client redis.UniversalClient, timeout time.Duration) Probe {
 			run = wrapped
 		}
 	}
-	panicked := catchPanic(timeout, func(ctx context.Context) error { return run(ctx, []redis.Cmder{newScript()}) })
+	panicked := catchPanic(timeout, func(ctx context.Context) error { return run(ctx, []redis.Cmder{sample}) })
 	return Probe{Key: key, Panic: panicked}
 }
 
 // newScript returns the sample command. It has a result, because a hook may rely on that after a success.
-func newScript() redis.Cmder {
-	cmd := redis.NewCmd(context.Background(), "eval", "return 1", 1, SampleKey)
+func newScript(key string) redis.Cmder {
+	cmd := redis.NewCmd(context.Background(), "eval", "return 1", 1, key)
 	cmd.SetVal(int64(1))
 	return cmd
 }
