@@ -16,8 +16,18 @@ import (
 )
 
 // FromClients is like [New], but uses existing clients. Each client must connect to one independent master, either
-// directly or through Sentinel. Cluster clients are rejected with [redlock.ErrConfig]. The caller retains ownership of
-// the clients, and closing the Locker leaves them open. Close the Locker before closing the clients.
+// directly or through Sentinel. The caller retains ownership of the clients, and closing the Locker leaves them open.
+// Close the Locker before closing the clients.
+//
+// With Sentinel, prefer New. With default options, an existing client can learn of a new master so late that a planned
+// failover loses the held locks. If its Sentinel hangs together with the master, it does not find the new master at
+// all. To use FromClients with Sentinel, create the client with both of these settings:
+//
+//	option.Sentinel.TopologyRefreshInterval = time.Second // Poll the Sentinel for the current master.
+//	option.Sentinel.Dialer.KeepAlive = time.Second        // Detect an unresponsive Sentinel.
+//
+// Cluster clients are rejected with [redlock.ErrConfig]. To store locks on a cluster, pass a redis+cluster:// address to
+// [redlock.Open], which connects with go-redis.
 //
 // The Locker uses dedicated connections, so the client never retries or caches its requests, or routes them to a
 // replica. Make sure that each client's BlockingPoolSize leaves four connections available for the Locker.
@@ -39,7 +49,7 @@ func FromClients(masters []rueidis.Client, opts ...redlock.Option) (*redlock.Loc
 		}
 		if c.Mode() == rueidis.ClientModeCluster {
 			return nil, fmt.Errorf("%w: node %d: a Cluster client is not supported because it distributes keys across servers:"+
-				" pass one client per master, created with ForceSingleClient", redlock.ErrConfig, i+1)
+				" to store locks on a cluster, use redlock.Open with a redis+cluster:// address", redlock.ErrConfig, i+1)
 		}
 		clients[i] = borrow(c, i+1)
 	}

@@ -7,7 +7,7 @@
 // Each ClientOption describes one independent master and has a single InitAddress. For a master managed by Sentinel,
 // InitAddress lists the Sentinels instead, and the Redis user on the master also needs the +role and +config|get ACL
 // permissions. In all other respects, the Locker behaves as described for [redlock.New]. To use existing clients, see
-// [FromClients].
+// [FromClients], which needs additional client settings with Sentinel. Redis Cluster is not supported.
 package redlockrueidis
 
 import (

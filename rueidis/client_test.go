@@ -84,7 +84,7 @@ func TestFromClients(t *testing.T) {
 	}
 
 	for wantText, invalid := range map[string]rueidis.Client{
-		"is nil": nil, "Cluster": clientWithMode{c, rueidis.ClientModeCluster},
+		"is nil": nil, "redlock.Open with a redis+cluster://": clientWithMode{c, rueidis.ClientModeCluster},
 	} {
 		_, err := FromClients([]rueidis.Client{invalid}, redlock.WithNodeTimeout(4*time.Second))
 		if !errors.Is(err, redlock.ErrConfig) || !strings.Contains(fmt.Sprint(err), wantText) {

@@ -86,7 +86,7 @@ func TestFromClients(t *testing.T) {
 	}
 
 	for wantText, invalid := range map[string]valkey.Client{
-		"is nil": nil, "Cluster": clientWithMode{c, valkey.ClientModeCluster},
+		"is nil": nil, "redlock.Open with a redis+cluster://": clientWithMode{c, valkey.ClientModeCluster},
 	} {
 		_, err := FromClients([]valkey.Client{invalid}, redlock.WithNodeTimeout(4*time.Second))
 		if !errors.Is(err, redlock.ErrConfig) || !strings.Contains(fmt.Sprint(err), wantText) {
