@@ -20,8 +20,8 @@ import (
 // Close the Locker before closing the clients.
 //
 // With Sentinel, prefer New. With default options, an existing client can learn of a new master so late that a planned
-// failover loses the held locks. If its Sentinel hangs together with the master, it does not find the new master at
-// all. To use FromClients with Sentinel, create the client with both of these settings:
+// failover loses the held locks. If its Sentinel hangs together with the master, it may never find the new
+// master. To use FromClients with Sentinel, create the client with both of these settings:
 //
 //	option.Sentinel.TopologyRefreshInterval = time.Second // Poll the Sentinel for the current master.
 //	option.Sentinel.Dialer.KeepAlive = time.Second        // Detect an unresponsive Sentinel.

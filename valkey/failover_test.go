@@ -79,7 +79,7 @@ func TestHeldLocksSurviveAPlannedFailover(t *testing.T) {
 	}
 }
 
-// Without Dialer.KeepAlive, the client of FromClients waits for its unresponsive Sentinel forever.
+// Without Dialer.KeepAlive, the client of FromClients can wait for its unresponsive Sentinel forever.
 func TestLocksAreGrantedAfterTheMasterAndASentinelHang(t *testing.T) {
 	group := startGroup(t, "sentinel down-after-milliseconds m 5000", "sentinel failover-timeout m 15000")
 	lockers := documentedLockers(t, group)
