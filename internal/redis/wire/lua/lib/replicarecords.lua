@@ -22,7 +22,7 @@ end
 -- read_follow_record returns the follow record of the data with this identity as a table, or nil:
 --   checked_at       when a script last found enough replicas attached, or 0 if one has found too few since
 --   min_offset       the replication offset that a replica must have acknowledged to count as following
---   followed_at      when enough replicas last followed, or were attached as the quarantine began; else 0
+--   followed_at      when enough replicas last followed, or when a new master's quarantine began with one; else 0
 --   syncs            how often a replica had connected by then
 --   commands         how many commands the server had run by then, or unreachable_count after CONFIG RESETSTAT
 --   short_since      since when scripts have seen without a pause that one replica is missing, or 0
