@@ -50,6 +50,12 @@ type UnpooledConnector interface {
 	ConnectUnpooled() Conn
 }
 
+// PoolUser is a Client whose Connect may return a connection that the application has opened long ago.
+type PoolUser interface {
+	// CanBypassPool reports whether the client is an [UnpooledConnector] whose connections are really new.
+	CanBypassPool() bool
+}
+
 // PeerFinder is a Client that can tell where a new connection would lead, without the help of the server.
 type PeerFinder interface {
 	// FindPeer opens and closes a connection, and returns its remote address.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -36,6 +37,11 @@ type borrowedClient struct {
 	signalClosed context.CancelFunc
 	// isLenderClosed reports whether the application has closed client.
 	isLenderClosed func() bool
+
+	// bypassMu guards bypass.
+	bypassMu sync.Mutex
+	// bypass makes connections with the options of unwrapped. It is nil until ConnectUnpooled needs it.
+	bypass *ownConnectionsClient
 }
 
 // stoppableRunner is a pipelineRunner with the function that ends its goroutine.
@@ -126,6 +132,7 @@ func (b *borrowedClient) LenderClosed() bool { return b.isLenderClosed() }
 
 // DropIdle implements driver.IdleDropper. The old runner stays reserved, so that nobody can begin to use it.
 func (b *borrowedClient) DropIdle() {
+	b.closeBypass()
 	if old := b.runner.Load(); old.reserve() {
 		b.runner.Store(b.newRunner())
 		old.stop()
@@ -136,6 +143,7 @@ func (b *borrowedClient) DropIdle() {
 // go-redis may panic if one is just beginning when the application closes that Ring.
 func (b *borrowedClient) Close() {
 	b.signalClosed()
+	b.closeBypass()
 	if _, isRing := b.unwrapped.(*redis.Ring); isRing {
 		<-b.backgroundConnect.start() // A run that begins now does nothing.
 		b.runner.Load().awaitEnd()

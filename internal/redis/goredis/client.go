@@ -57,20 +57,20 @@ func newOwnConnectionsClient(program *redis.Client, hooks programHooks, timeout 
 	c.backgroundConnect = backgroundTask{untilClosed: untilClosed, step: c.connectForPool}
 	c.options = c.dedicatedOptions(options, timeout)
 	c.ownHooks = []redis.Hook{&c.helloHook, connectionRefusalHook{}, PasswordHook{}}
-	c.pool = newClientPool(c.newSocketClient)
+	c.pool = newClientPool(func() *socketClient { return c.newSocketClient(*c.options, c.dial) })
+	c.unpooledClients = newClientPool(c.newUnpooledClient)
 	c.subscriptionClient = redis.NewClient(c.options)
 	c.addOwnHooks(c.subscriptionClient)
 	return c
 }
 
-func (c *ownConnectionsClient) newSocketClient() *socketClient {
+func (c *ownConnectionsClient) newSocketClient(options redis.Options, dial driver.DialFunc) *socketClient {
 	client := new(socketClient)
-	options := *c.options
 	options.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
 		client.isDialing.Store(true)
 		defer client.isDialing.Store(false)
 		client.closeSocket() // go-redis dials only after it has dropped the previous socket.
-		conn, err := c.dial(ctx, network, addr)
+		conn, err := dial(ctx, network, addr)
 		socket, _ := conn.(*pooledSocket)
 		client.socket.Store(socket)
 		return conn, err
@@ -129,6 +129,10 @@ type ownConnectionsClient struct {
 	// pool has the connections for requests, and subscriptionClient makes those for subscriptions.
 	pool               *clientPool
 	subscriptionClient *redis.Client
+	// unpooledClients serve ConnectUnpooled. They have no open socket while nobody uses them.
+	unpooledClients *clientPool
+	// unpooledLoginRefused says that the server has refused the credentials of the last unpooled connection.
+	unpooledLoginRefused atomic.Bool
 	// ownHooks are for the clients that the adapter makes. They also see the commands that set a connection up.
 	ownHooks  []redis.Hook
 	helloHook helloHook
@@ -259,6 +263,7 @@ func (c *ownConnectionsClient) Closed() bool { return c.userClientClosed() }
 func (c *ownConnectionsClient) Close() {
 	c.signalClosed()
 	c.pool.close()
+	c.unpooledClients.close()
 	_ = c.subscriptionClient.Close()
 	if c.credentials != nil {
 		c.credentials.close()

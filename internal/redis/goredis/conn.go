@@ -21,20 +21,6 @@ func (c *ownConnectionsClient) Connect() driver.Conn {
 	return conn
 }
 
-// ConnectUnpooled implements driver.UnpooledConnector.
-func (c *ownConnectionsClient) ConnectUnpooled() driver.Conn {
-	return temporaryClientConn{client: c.newSocketClient()}
-}
-
-// temporaryClientConn is the connection of a client that was made for this one use.
-type temporaryClientConn struct{ client *socketClient }
-
-func (c temporaryClientConn) Do(ctx context.Context, commands [][]any, results []wire.Result) error {
-	return runPooledPipeline(ctx, c.client, commands, results)
-}
-
-func (c temporaryClientConn) Close(bool) { _ = c.client.Close() }
-
 // dedicatedConn is one connection of an ownConnectionsClient, and a driver.DuplexConn. go-redis sends its first pipeline,
 // and dials and logs in for that. The stream carries the later ones on the same socket.
 type dedicatedConn struct {

@@ -26,6 +26,11 @@ type Replication struct {
 	Replicas, Followers int
 }
 
+// Succeeds reports whether the server was promoted from a replica of the given master.
+func (r Replication) Succeeds(master Replication) bool {
+	return master.ID != "" && master.ID == r.PreviousID
+}
+
 // replicaLine matches a replica in INFO replication. A backup by redis-cli --rdb has port 0, and does not match.
 var replicaLine = regexp.MustCompile(`ip=([^,]+,port=[1-9]\d*),state=(\w+),offset=\d+,lag=(-?\d+)`)
 

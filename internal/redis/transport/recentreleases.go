@@ -24,7 +24,7 @@ const (
 func (n *Node) failoverMayUndoLocked(release *protocol.Request) bool {
 	// A service may hide its replicas. That matters only without other nodes, which would outvote the successor.
 	mayFailOver := n.server.MayFailOverLocked() || n.options.N == 1
-	noticesFailover := n.monitorTimer != nil && n.server.RunIDLocked() != ""
+	noticesFailover := n.server.ChecksServerLocked() && n.server.RunIDLocked() != ""
 	if !mayFailOver || !noticesFailover {
 		return false
 	}

@@ -47,7 +47,7 @@ func (s *Server) RunIDLocked() string { return s.address.runID }
 func (a *address) startSecondConnection(ctx context.Context, runID string) <-chan string {
 	a.mu.Lock()
 	knownRunID := a.runID
-	isLeavingKnownServer := knownRunID == a.endpoint.replacedRunID
+	isLeavingKnownServer := knownRunID == a.endpoint.replaced.runID
 	a.mu.Unlock()
 	switch {
 	case runID == knownRunID, runID == "":
@@ -60,7 +60,7 @@ func (a *address) startSecondConnection(ctx context.Context, runID string) <-cha
 	secondRunID := make(chan string, 1)
 	hasWorked := a.everWorked.Load()
 	go func() {
-		otherRunID, other := a.describeServerAtAddress(ctx)
+		otherRunID, other := a.describeServerOfNextConnection(ctx)
 		// During a failover the address may lead to the old master and the new one in turn. That is no load balancer if
 		// the old one is a replica already, or if the node is just leaving it for its successor.
 		isDemotedMaster := hasWorked && other.IsReplica
@@ -78,7 +78,7 @@ func (a *address) startSecondConnection(ctx context.Context, runID string) <-cha
 func (a *address) recheckAddress(boundRunID string) {
 	ctx, cancel := a.WithConnectTimeout(a.ctx)
 	defer cancel()
-	if runID, _ := a.describeServerAtAddress(ctx); runID != "" && runID+a.options.HashTag != boundRunID {
+	if runID, _ := a.describeServerOfNextConnection(ctx); runID != "" && runID+a.options.HashTag != boundRunID {
 		a.mu.Lock()
 		a.transport.ReconnectLocked(NewSocket)
 		a.mu.Unlock()
@@ -130,13 +130,24 @@ func (a *address) confirmSingleServer(ctx context.Context, conn *Conn, secondRun
 	return nil
 }
 
-// describeServerAtAddress makes a new connection, and asks its server. runID is empty on failure.
-func (f *Facts) describeServerAtAddress(ctx context.Context) (runID string, replication servercheck.Replication) {
-	connect := f.client.Connect
-	if client, ok := f.client.(driver.UnpooledConnector); ok {
-		connect = client.ConnectUnpooled
+// describeServerOfNextConnection is describeServerAtAddress, except that a pooled client uses its pool. A wrapper may
+// send its commands to another address than the client inside it, and that must not be taken for a load balancer.
+func (f *Facts) describeServerOfNextConnection(ctx context.Context) (runID string, replication servercheck.Replication) {
+	if f.target.Pooled {
+		return describeAndClose(ctx, f.client.Connect())
 	}
-	conn := connect()
+	return f.describeServerAtAddress(ctx)
+}
+
+// describeServerAtAddress makes a new connection if the client can, and asks its server. runID is empty on failure.
+func (f *Facts) describeServerAtAddress(ctx context.Context) (runID string, replication servercheck.Replication) {
+	if client, ok := f.client.(driver.UnpooledConnector); ok {
+		return describeAndClose(ctx, client.ConnectUnpooled())
+	}
+	return describeAndClose(ctx, f.client.Connect())
+}
+
+func describeAndClose(ctx context.Context, conn driver.Conn) (runID string, replication servercheck.Replication) {
 	defer conn.Close(false)
 	values, _ := servercheck.Query(ctx, conn, []any{"info", "server"}, []any{"info", "replication"})
 	return servercheck.InfoField(fmt.Sprint(values[0]), "run_id"), servercheck.ParseReplication(fmt.Sprint(values[1]))

@@ -2,7 +2,6 @@ package upstream
 
 import (
 	"context"
-	"time"
 
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/redis/driver"
@@ -29,7 +28,7 @@ func (s *Server) CanGuard(ctx context.Context) error {
 // handshake, so that the caller can restart its timeout.
 //
 // The client's pool may hand out idle connections that the server has closed; go-redis cannot check them under TLS. The
-// application's pool may also have some to a demoted master. Each failed handshake removes at least one from the pool,
+// application's pool may also have some to an old master. Each failed handshake removes at least one from the pool,
 // so Connect tries again.
 func (s *Server) Connect(ctx context.Context, onReply func()) (*Conn, error) {
 	for tries := 1; ; tries++ {
@@ -37,23 +36,13 @@ func (s *Server) Connect(ctx context.Context, onReply func()) (*Conn, error) {
 		if s.adaptToProxy(err) {
 			continue
 		}
-		isStale := nodeerror.IsClosedByServer(err) || err == nodeerror.ErrReplica && s.mayDrainPool()
+		isOldMaster := err == nodeerror.ErrReplica || err == errReplacedMaster
+		isStale := nodeerror.IsClosedByServer(err) || isOldMaster && s.mayDrainPool()
 		mayHaveBeenIdle := isStale && s.everWorked.Load()
 		if !mayHaveBeenIdle || tries == maxConnectTries || ctx.Err() != nil {
 			return conn, err
 		}
 	}
-}
-
-// mayDrainPool reports whether the node may close connections of the application's pool now, to leave a demoted master.
-// After a while it does so only at intervals, because the address may stay a replica from which the application reads.
-func (s *Server) mayDrainPool() bool {
-	const interval = 30 * time.Second
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	outage := s.transport.OutageLocked()
-	isRecent := outage < successorSearchTime
-	return s.target.Pooled && (isRecent || outage%interval < 2*s.options.MaxProbeDelay)
 }
 
 // connectOnce takes one connection from the client, and performs the handshake.

@@ -2,16 +2,20 @@ package upstream
 
 import (
 	"errors"
+	"fmt"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/driver"
 	"github.com/quorumlock/redlock/internal/redis/servercheck"
 )
 
 const (
-	// successorSearchTime is how long after the loss of a replica the node looks where its address leads. An operator
-	// or a DNS record may take that long to follow a failover.
+	// routineLookInterval is how often the node looks where its address leads, if its master has or had replicas.
+	routineLookInterval = 5 * time.Second
+	// successorSearchTime is how long after the loss of a replica the node looks more often. An operator or a DNS record
+	// may take that long to follow a failover.
 	successorSearchTime = 2 * time.Minute
 	// minPauseBetweenLooks limits the new connections of a search, since a short MaxTTL makes the checks frequent.
 	minPauseBetweenLooks = 500 * time.Millisecond
@@ -22,16 +26,25 @@ var errHasReplicas = errors.New("the master has replicas but is not accessed thr
 	"connect through the Sentinels instead (redis+sentinel://HOST:26379/NAME, or redis.NewFailoverClient), " +
 	"or use masters without replicas")
 
+var errHasReplicasAndCannotFollow = fmt.Errorf("%w; in addition, this client reuses your application's connections, "+
+	"so the Locker may stay on the previous master after the address points to the new one: "+
+	"pass the underlying *redis.Client, or use New instead of FromClients with rueidis and valkey-go", errHasReplicas)
+
 // endpoint lets a node follow a failover behind a plain address, such as a Kubernetes Service or the primary endpoint
 // of a managed service.
 //
 // Such an endpoint sends new connections to the promoted replica, but leaves the open ones with the old master. After
 // a planned failover that one grants locks for some ten seconds more, and they outlast the quarantine of its successor.
 // The rule for masters behind Sentinel would stop it, but also every master whose only replica is being replaced. So
-// the master keeps its vote. Whenever it has lost a replica, the node looks where the address leads, and moves if
-// another master answers. That shortens the time with two masters to about one periodic check, but does not bound it.
+// the master keeps its vote, and the node makes a "look": it opens a connection, and moves if another master answers.
+//
+// The node looks every few seconds even if all replicas seem present, because it cannot know of a replica that left
+// before it connected. When it sees one leave, it starts a "search", in which it looks at each periodic check. Looks
+// shorten the time with two masters, but do not bound it. A look that fails has no effect on the node.
 type endpoint struct {
 	*common
+	// isFollowed says that a handshake has found a single server whose failover the node has to notice by itself.
+	isFollowed bool
 	// isReplicated says that the periodic check reads INFO replication. A server without replicas is spared that.
 	isReplicated bool
 	// runID identifies the server that replication and mostFollowers are about.
@@ -42,32 +55,41 @@ type endpoint struct {
 	// mayHaveHadReplica is false while the server has had no replica, and any backlog has appeared under the eyes of the
 	// periodic check. Such a backlog comes from a backup.
 	mayHaveHadReplica bool
+	// hasSeenReplica says that some server at the address has listed a replica. It is never reset, because that replica
+	// may still be promoted after its master has restarted or freed its backlog.
+	hasSeenReplica bool
 	// searchEnd is when the search for a successor ends. It is zero while no replica is missing.
 	searchEnd time.Time
-	// isLooking says that a connection of the search is open, and lookedAt is when the last one was begun.
+	// isLooking says that a look is under way. lookedAt is when the last one began, or else the first handshake.
 	isLooking bool
 	lookedAt  time.Time
-	// replacedRunID identifies the last master for which a successor was found.
-	replacedRunID string
+	// failedLooks counts the latest looks in a row that reached no server.
+	failedLooks int
+	// confirmedRunID identifies the last server that both the node's connection and a look have reached.
+	confirmedRunID string
+	// replaced is the last master for which a successor was found.
+	replaced replacedMaster
 	// peer is the remote address that lookForNewPeer has found last, or empty.
 	peer string
 	// warned says that OnReplicas has been called.
 	warned bool
 }
 
+// replacedMaster identifies a server during one term as master. It gets a new replicationID if it is promoted again.
+type replacedMaster struct{ runID, replicationID string }
+
 // MayFailOverLocked reports whether a replica could replace the server. Unlike [Facts.MayBeReplaced], it also takes
 // into account replication that was discovered behind a plain address.
 func (s *Server) MayFailOverLocked() bool { return s.MayBeReplaced() || s.endpoint.isReplicated }
 
-// SearchEndLocked returns until when the Server looks for a new master because a replica has disappeared and may have
-// been promoted. It returns the zero time if no replica is missing.
+// SearchEndLocked returns until when the Server looks more often for a new master, because a replica has disappeared
+// and may have been promoted. It returns the zero time if no replica is missing.
 func (s *Server) SearchEndLocked() time.Time { return s.endpoint.searchEnd }
 
-// followsEndpoint reports whether the node has to notice a failover by itself. Without the restart guard nothing is
-// promised after one, except that best effort follows Sentinel as redsync does.
-func (e *endpoint) followsEndpoint() bool {
-	hasPlainAddress := !e.target.Failover && !e.target.Cluster && e.hashSlot == nil
-	return e.options.Guard && hasPlainAddress || e.followsSentinelWithoutGuard()
+// followsEndpoint reports whether the node has to notice a failover by itself.
+func (f *Facts) followsEndpoint() bool {
+	hasPlainAddress := !f.target.Failover && !f.target.Cluster && f.hashSlot == nil
+	return hasPlainAddress || f.followsSentinelWithoutGuard()
 }
 
 // followsSentinelWithoutGuard reports whether a best-effort node has to notice by itself that Sentinel has promoted a
@@ -76,15 +98,26 @@ func (f *Facts) followsSentinelWithoutGuard() bool {
 	return f.options.BestEffort && f.target.Failover && !f.target.Pooled
 }
 
-// readReplicationIfNeededLocked is the part of the periodic check that watches the replicas.
-func (e *endpoint) readReplicationIfNeededLocked() {
+// hasOrHadReplicas reports whether the address may come to lead to a promoted replica.
+func (e *endpoint) hasOrHadReplicas() bool {
+	return e.hasSeenReplica || e.isReplicated && e.mayHaveHadReplica
+}
+
+// checkLocked is the part of the periodic check that watches the replicas and the address.
+func (e *endpoint) checkLocked() {
+	// The first failure is retried soon. If the dial was merely slow, its connection is waiting by then.
+	if e.failedLooks == 1 {
+		e.lookIfDueLocked(minPauseBetweenLooks)
+	} else {
+		e.lookIfDueLocked(routineLookInterval)
+	}
 	// Best effort does not read INFO memory, which would show a first replica. A server without a runID refuses INFO.
-	if e.isReplicated || e.options.BestEffort && e.runID != "" {
+	if e.isReplicated || e.followsSentinelWithoutGuard() && e.runID != "" {
 		e.transport.SubmitLocked(protocol.Request{Op: protocol.OpReadReplication})
 		return
 	}
 	finder, canFindPeer := e.client.(driver.PeerFinder)
-	if e.options.BestEffort && canFindPeer && !e.isLooking {
+	if e.followsSentinelWithoutGuard() && canFindPeer && !e.isLooking {
 		e.isLooking = true
 		e.options.Goroutines.Go(func() { e.lookForNewPeer(finder) })
 	}
@@ -115,18 +148,24 @@ func (e *endpoint) leaveOldServerLocked() {
 // noticeFirstReplicaLocked starts to watch the replicas if INFO memory, which each periodic check reads anyway, shows
 // that the server has got one.
 func (e *endpoint) noticeFirstReplicaLocked(memoryInfo string) {
-	if e.followsEndpoint() && servercheck.UsesMemoryForReplication(memoryInfo) {
+	if e.isFollowed && servercheck.UsesMemoryForReplication(memoryInfo) {
 		e.isReplicated = true
 	}
 }
 
 // recordReplication records what a handshake has read about the replicas of a server.
-func (e *endpoint) recordReplication(runID string, replication servercheck.Replication) {
-	if !e.followsEndpoint() {
+func (e *endpoint) recordReplication(runID string, server servercheck.Description) {
+	// The address of a cluster may lead to any of its masters, none of which is the successor of another.
+	if !e.followsEndpoint() || server.InCluster || server.Placement != keyspace.OneServer {
 		return
 	}
+	replication := server.Replication()
 	e.mu.Lock()
 	defer e.transport.UnlockAndRunCallbacks()
+	if !e.isFollowed {
+		e.isFollowed = true
+		e.lookedAt = time.Now()
+	}
 	// A master with a backlog and no follower may have lost its replicas before this node connected.
 	e.mayHaveHadReplica = replication.HasBacklog
 	e.recordReplicationLocked(runID, replication)
@@ -134,6 +173,10 @@ func (e *endpoint) recordReplication(runID string, replication servercheck.Repli
 
 func (e *endpoint) recordReplicationLocked(runID string, replication servercheck.Replication) {
 	if runID != e.runID {
+		// The application's pool may reach the successor before any look does.
+		if e.target.Pooled && replication.Succeeds(e.replication) {
+			e.replaced = replacedMaster{runID: e.runID, replicationID: e.replication.ID}
+		}
 		e.runID = runID
 		e.mostFollowers = 0
 		e.searchEnd = time.Time{}
@@ -143,6 +186,8 @@ func (e *endpoint) recordReplicationLocked(runID string, replication servercheck
 	e.mostFollowers = max(e.mostFollowers, replication.Followers)
 	if replication.Replicas > 0 {
 		e.mayHaveHadReplica = true
+		e.hasSeenReplica = true
+		e.warnOnceLocked()
 	}
 	switch {
 	case !e.isReplicated, !e.mayHaveHadReplica, replication.Followers >= max(1, e.mostFollowers):
@@ -151,31 +196,44 @@ func (e *endpoint) recordReplicationLocked(runID string, replication servercheck
 		e.searchEnd = time.Now().Add(successorSearchTime)
 	}
 	e.replication = replication
+}
 
-	if replication.Replicas > 0 && !e.target.Failover && !e.warned && e.options.OnReplicas != nil {
-		e.warned = true
-		e.transport.AfterUnlockLocked(func() { e.options.OnReplicas(e.options.Name, errHasReplicas) })
+// warnOnceLocked reports that the server has replicas. Without the restart guard, nothing is promised after a failover.
+func (e *endpoint) warnOnceLocked() {
+	if e.warned || !e.options.Guard || e.options.OnReplicas == nil {
+		return
 	}
+	e.warned = true
+	warning := errHasReplicas
+	if !e.canOpenNewConnection() {
+		warning = errHasReplicasAndCannotFollow
+	}
+	e.transport.AfterUnlockLocked(func() { e.options.OnReplicas(e.options.Name, warning) })
 }
 
 // handleReplicationInfoLocked acts on the result of OpReadReplication.
 func (e *endpoint) handleReplicationInfoLocked(info string) {
 	// The last handshake may have been that of a Check, with another server. So the connection says whose INFO this is.
-	if conn := e.transport.ConnLocked(); conn != nil {
-		e.recordReplicationLocked(conn.runID, servercheck.ParseReplication(info))
-		e.lookForSuccessorIfDueLocked()
+	conn := e.transport.ConnLocked()
+	if conn == nil {
+		return
+	}
+	e.recordReplicationLocked(conn.runID, servercheck.ParseReplication(info))
+	if time.Now().Before(e.searchEnd) {
+		e.lookIfDueLocked(minPauseBetweenLooks)
 	}
 }
 
-func (e *endpoint) lookForSuccessorIfDueLocked() {
+// lookIfDueLocked starts a look if the last one began at least pause ago.
+func (e *endpoint) lookIfDueLocked(pause time.Duration) {
 	now := time.Now()
-	isDue := now.Before(e.searchEnd) && now.Sub(e.lookedAt) >= minPauseBetweenLooks
-	if isDue && !e.isLooking && e.runID != "" {
-		e.isLooking = true
-		e.lookedAt = now
-		runID, replication := e.runID, e.replication
-		e.options.Goroutines.Go(func() { e.lookForSuccessor(runID, replication) })
+	if !e.hasOrHadReplicas() || e.runID == "" || e.isLooking || now.Sub(e.lookedAt) < pause {
+		return
 	}
+	e.isLooking = true
+	e.lookedAt = now
+	runID, replication := e.runID, e.replication
+	e.options.Goroutines.Go(func() { e.lookForSuccessor(runID, replication) })
 }
 
 // lookForSuccessor makes a new connection. If that reaches another master than the one described, the node moves.
@@ -183,15 +241,25 @@ func (e *endpoint) lookForSuccessor(runID string, current servercheck.Replicatio
 	ctx, cancel := e.WithConnectTimeout(e.ctx)
 	defer cancel()
 	otherRunID, other := e.describeServerAtAddress(ctx)
-	// A master that was just promoted lacks replicas too, and a stale DNS record must not lead back to the old one.
-	isPredecessor := other.ID != "" && other.ID == current.PreviousID
-	isSuccessor := otherRunID != "" && otherRunID != runID && !other.IsReplica && !isPredecessor
 
 	e.mu.Lock()
 	defer e.transport.UnlockAndRunCallbacks()
 	e.isLooking = false
-	if isSuccessor && e.runID == runID && e.ctx.Err() == nil {
-		e.replacedRunID = runID
+	if otherRunID == "" {
+		e.failedLooks++
+		return
+	}
+	e.failedLooks = 0
+	if otherRunID == runID {
+		e.confirmedRunID = runID
+		return
+	}
+	// A stale DNS record must not lead back to the old master.
+	isSuccessor := !other.IsReplica && !current.Succeeds(other)
+	// A wrapper may send its commands to another address than the client inside it, which makes the looks.
+	isSameAddress := !e.target.Pooled || e.confirmedRunID == runID || other.Succeeds(current)
+	if isSuccessor && isSameAddress && e.runID == runID && e.ctx.Err() == nil {
+		e.replaced = replacedMaster{runID: runID, replicationID: current.ID}
 		e.leaveOldServerLocked()
 	}
 }

@@ -37,6 +37,7 @@ func TestEndpointFollowsOnlyASuccessor(t *testing.T) {
 		runInBubble(t, tt.name, func(t *testing.T) {
 			f := newFixture(t, config{options: Options{Rules: guarded}}, newReplicatedMaster())
 			f.mustConnect()
+			advanceClock(minPauseBetweenLooks)
 			f.client.routeTo(tt.nowAtAddress)
 			f.deliverReply(protocol.OpReadReplication, infoWithReplica)
 			f.requireReconnects( /* none */ )
@@ -58,6 +59,7 @@ func TestSearchForSuccessorIsRateLimitedAndEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t, config{options: Options{Rules: guarded}}, newReplicatedMaster())
 		f.mustConnect()
+		advanceClock(minPauseBetweenLooks)
 		dialsOfOneCheck := func() int32 {
 			before := f.client.dials.Load()
 			f.deliverReply(protocol.OpReadReplication, infoWithoutReplica)

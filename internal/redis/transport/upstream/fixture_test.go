@@ -26,6 +26,8 @@ type config struct {
 	options Options
 	target  driver.Target
 	slot    *driver.HashSlot
+	// address, if set, makes the client a fakeWrapper.
+	address *fakeClient
 }
 
 // fixture is a Server with a fake client and a fake transport. It must be used in a synctest bubble. Its methods return
@@ -55,6 +57,9 @@ func newFixture(t *testing.T, cfg config, servers ...*fakeRedis) *fixture {
 	if cfg.slot != nil {
 		client = fakeSlotClient{fakeClient: f.client, slot: *cfg.slot}
 	}
+	if cfg.address != nil {
+		client = fakeWrapper{fakeClient: f.client, address: cfg.address}
+	}
 	f.server, f.facts = New(t.Context(), client, f.transport, options)
 	t.Cleanup(options.Goroutines.Wait)
 	return f
@@ -81,6 +86,14 @@ func (f *fixture) withLock(action func()) {
 	action()
 	f.transport.UnlockAndRunCallbacks()
 	synctest.Wait()
+}
+
+// runChecks advances the clock, and runs a periodic check after each second. The checks get no replies.
+func (f *fixture) runChecks(span time.Duration) {
+	for range span / time.Second {
+		advanceClock(time.Second)
+		f.withLock(f.server.CheckLocked)
+	}
 }
 
 func (f *fixture) runID() string {

@@ -24,6 +24,9 @@ func (s *Server) handshake(ctx context.Context, conn *Conn) error {
 	if err := s.checkRole(ctx, conn, server); err != nil {
 		return err
 	}
+	if err := s.checkNotReplaced(ctx, conn, server); err != nil {
+		return err
+	}
 	runID := server.RunID + s.options.HashTag
 	if server.RunID == "" || s.target.Pooled && server.InCluster { // With a pool, any server of the cluster may reply.
 		runID = ""
@@ -56,7 +59,7 @@ func (s *Server) handshake(ctx context.Context, conn *Conn) error {
 	// A client without the guard needs the witness too, to read and change the MaxTTL.
 	s.usesWitness.Store(s.options.Witness && server.NeedsWitness)
 	s.eviction.recordEvictionPolicy(server.EvictionPolicy, server.EvictedKeys)
-	s.endpoint.recordReplication(runID, server.Replication())
+	s.endpoint.recordReplication(runID, server)
 	if conn.hasGuard() {
 		if err := s.runRestartGuardCheck(ctx, conn); err != nil {
 			return err

@@ -10,7 +10,13 @@ import (
 )
 
 // NeedsChecks reports whether the node must call [Server.CheckLocked] periodically. The result never changes.
-func (s *Server) NeedsChecks() bool {
+func (s *Server) NeedsChecks() bool { return s.alwaysChecks() || s.followsEndpoint() }
+
+// ChecksServerLocked reports whether [Server.CheckLocked] currently does anything. With best effort and a plain address,
+// it leaves a server without replicas alone.
+func (s *Server) ChecksServerLocked() bool { return s.alwaysChecks() || s.endpoint.hasOrHadReplicas() }
+
+func (s *Server) alwaysChecks() bool {
 	return s.options.Guard || !s.target.Cluster && !s.options.BestEffort || s.followsSentinelWithoutGuard()
 }
 
@@ -23,7 +29,7 @@ func (s *Server) CheckLocked() {
 	if s.options.Guard {
 		s.transport.SubmitLocked(s.guard.watchRequest())
 	}
-	s.endpoint.readReplicationIfNeededLocked()
+	s.endpoint.checkLocked()
 	if s.eviction.policy != "" && !s.eviction.scriptsCountEvictions() {
 		s.transport.SubmitLocked(protocol.Request{Op: protocol.OpReadEvictionCount})
 	}

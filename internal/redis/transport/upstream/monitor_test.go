@@ -23,7 +23,7 @@ func TestRequestsOfPeriodicCheck(t *testing.T) {
 		{name: "guard", rules: guarded, want: []protocol.Op{protocol.OpReadEvictionPolicy, protocol.OpWatch}},
 		{name: "no guard", want: []protocol.Op{protocol.OpReadEvictionPolicy}},
 		{name: "whole cluster", target: driver.Target{Cluster: true}},
-		{name: "best effort", rules: bestEffort},
+		{name: "best effort", rules: bestEffort, want: []protocol.Op{}},
 		{
 			name: "best effort with Sentinel", rules: bestEffort, target: driver.Target{Failover: true},
 			want: []protocol.Op{protocol.OpReadReplication},
