@@ -36,8 +36,12 @@ func TestLockersFollowTheirEndpoint(t *testing.T) {
 	require.Contains(t, <-borrowedWarning, advice)
 
 	endpoint.Switch()
-	endpointtest.RequireFollows(t, own)
-	endpointtest.RequireFollows(t, borrowing)
+	for _, locker := range []*redlock.Locker{own, borrowing} {
+		endpointtest.RequireFollows(t, func(name string) bool {
+			info, err := locker.Inspect(t.Context(), name)
+			return err == nil && info.Held
+		})
+	}
 }
 
 // replicaWarning receives the text of each NodeHasReplicas event.

@@ -34,7 +34,12 @@ func TestLockersFollowTheirEndpoint(tt *testing.T) {
 	endpoint.Switch()
 
 	for name, locker := range lockers {
-		t.Run(name, func(t *testing.T) { endpointtest.RequireFollows(t, locker) })
+		t.Run(name, func(t *testing.T) {
+			endpointtest.RequireFollows(t, func(lockName string) bool {
+				info, err := locker.Inspect(t.Context(), lockName)
+				return err == nil && info.Held
+			})
+		})
 	}
 }
 

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/test/require"
-	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
@@ -65,11 +64,8 @@ func (e *Endpoint) Dial(ctx context.Context, network, _ string) (net.Conn, error
 // Switch directs new connections to the new master.
 func (e *Endpoint) Switch() { e.target.Store(e.successor) }
 
-// RequireFollows waits until the Locker's requests reach the new master.
-func RequireFollows(t testing.TB, locker *redlock.Locker) {
+// RequireFollows waits until a client's requests reach the new master. isHeld reports whether the client finds a lock.
+func RequireFollows(t testing.TB, isHeld func(name string) bool) {
 	t.Helper()
-	require.Eventually(t, hangTimeout, "the Locker reaches the new master", func() bool {
-		info, err := locker.Inspect(t.Context(), successorKey)
-		return err == nil && info.Held
-	})
+	require.Eventually(t, hangTimeout, "the client reaches the new master", func() bool { return isHeld(successorKey) })
 }
