@@ -83,8 +83,8 @@ var errNoClients = errors.New("no nodes: pass at least one client (typically thr
 //
 // Add hooks before calling New, because hooks added later may not run. Hooks are called for every connection attempt
 // and for the Locker's requests, which are sent as pipelines without a caller's context. They are not called for
-// periodic health checks on an open connection. A prefix that hooks add to every key acts as a namespace. If a client
-// has a tracing hook, use [WithoutHooks].
+// periodic health checks on an open connection, but a master with replicas gets a new connection every 5 s. A prefix
+// that hooks add to every key acts as a namespace. If a client has a tracing hook, use [WithoutHooks].
 //
 // New also accepts a custom struct or AutoPipeliner that wraps a supported client (see [node.Unwrap]), but logs a
 // warning, because all requests then use that client's connection pool and hooks. As with redsync, pool exhaustion can
