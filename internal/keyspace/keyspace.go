@@ -75,6 +75,9 @@ const (
 	// QuarantineStartMember is a special member of the sorted set [Counters]. Its score is not a counter,
 	// but the time at which the node's quarantine began: a client's time in ms, negated.
 	QuarantineStartMember = "began"
+	// FloorMember is a special member of the sorted set [Counters]. Its score is the node's highest token floor; see
+	// floor.lua.
+	FloorMember = "floor"
 )
 
 // NodeKeys returns the keys that exist once on each node.
@@ -144,6 +147,7 @@ func ScriptConstants() map[string]string {
 		"tombstones_key":   Tombstones,
 		"copier_key":       Copier,
 		"counters_key":     Counters,
+		"floor_member":     FloorMember,
 		"evictions_key":    Evictions,
 		"witness_key":      Witness,
 		"owner_key":        Owner,

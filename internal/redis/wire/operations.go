@@ -161,7 +161,7 @@ var operations = [protocol.OpCount]operation{
 		parseResult: parseMark,
 	},
 	protocol.OpSettle: {
-		script:      newScript(voteLua, include("ttls", "settle")),
+		script:      newScript(voteLua, include("ttls", "floor", "settle")),
 		keys:        []keyKind{epochKey, countersKey},
 		arguments:   settleArguments,
 		parseResult: parseYesOrNo,
@@ -173,7 +173,7 @@ var operations = [protocol.OpCount]operation{
 		parseResult: parseSurvey,
 	},
 	protocol.OpVouch: {
-		script:              newScript(voteLua, include("recordevictions", "identify", "vouch")),
+		script:              newScript(voteLua, include("recordevictions", "identify", "floor", "vouch")),
 		keys:                []keyKind{epochKey, identityKey},
 		arguments:           vouchArguments,
 		parseResult:         parseYesOrNo,
@@ -186,13 +186,13 @@ var operations = [protocol.OpCount]operation{
 		parseResult: parseSetMaxTTL,
 	},
 	protocol.OpWatch: {
-		script:      newScript(voteLua, longLocksLua, lazyListChecksLua, include("status", "watch")),
+		script:      newScript(voteLua, longLocksLua, lazyListChecksLua, include("status", "floor", "watch")),
 		keys:        []keyKind{epochKey},
 		arguments:   watchArguments,
 		parseResult: parseEpochStatus,
 	},
 	protocol.OpAdmit: {
-		script:      newScript(voteLua, longLocksLua, include("recordevictions", "identify", "headstart", "status", "admit")),
+		script:      newScript(voteLua, longLocksLua, include("recordevictions", "identify", "headstart", "status", "floor", "admit")),
 		keys:        []keyKind{epochKey, identityKey, countersKey},
 		arguments:   admitArguments,
 		parseResult: parseAdmit,

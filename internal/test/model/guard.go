@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/node"
 )
@@ -155,7 +156,20 @@ func (s *Server) Quarantine(rules node.Rules, d time.Duration) {
 func (s *Server) Floor() uint64 { return s.Data.epoch.floor }
 
 // LowerFloor lowers the token floor, as if it had been set that much earlier.
-func (s *Server) LowerFloor(by time.Duration) { s.Data.epoch.floor -= uint64(by.Microseconds()) }
+func (s *Server) LowerFloor(by time.Duration) {
+	s.Data.epoch.floor -= uint64(by.Microseconds())
+	s.Data.counters[keptFloor] = s.Data.epoch.floor
+}
+
+// keptFloor is the member of the counters that floor.lua writes. Unlike there, it must differ from every lock key.
+const keptFloor = keyspace.Counters + ":" + keyspace.FloorMember
+
+// keepFloor mirrors keep_floor in floor.lua.
+func (s *Server) keepFloor() {
+	if s.Data.epoch.caughtUp {
+		s.Data.counters[keptFloor] = max(s.Data.counters[keptFloor], s.Data.epoch.floor)
+	}
+}
 
 // admit starts the quarantine of a server with new data, as admit.lua does.
 func (s *Server) admit(rules *node.Rules, req protocol.Admit) any {
@@ -176,6 +190,7 @@ func (s *Server) admit(rules *node.Rules, req protocol.Admit) any {
 			s.recordTTLInUse(toMillis(req.LongestTTL))
 		}
 		quarantine := max(s.longestTTL(maxTTL), toMillis(req.MinQuarantine)) + toMillis(rules.Lag)
+		s.keepFloor()
 		s.Data.epoch = epoch{identity: s.Identity, maxTTL: maxTTL, n: rules.N, admitted: watch.start, quarantine: quarantine}
 		s.Data.quarantineStart = watch.clientStart
 		s.Stats.Admissions++
@@ -222,11 +237,8 @@ func (s *Server) highestCounter() (highest uint64) {
 // mark returns the state that a catch-up reads from each peer: whether it votes, its highest token, its clock and its
 // TTL limits.
 func (s *Server) mark(rules *node.Rules) any {
-	top := s.highestCounter()
+	top := max(s.highestCounter(), s.Data.epoch.floor)
 	ready := s.votes(rules)
-	if ready {
-		top = max(top, s.Data.epoch.floor)
-	}
 	maxTTL := s.Data.epoch.maxTTL
 	return []any{boolResult(ready), decimal(int64(top)), decimal(s.nowMicros()), maxTTL, s.longestTTL(maxTTL), s.longLockTTL()}
 }
@@ -279,11 +291,12 @@ func (s *Server) settle(rules *node.Rules, req protocol.Settle) any {
 	case req.LongLockStep == protocol.ProbeBeforeCopy:
 		return resultYes
 	}
-	ep.floor = max(req.Floor, uint64(s.nowMicros()))
+	ep.floor = max(req.Floor, uint64(s.nowMicros()), s.Data.counters[keptFloor]+1)
 	if req.LongLockTTL != 0 {
 		ep.floor = max(ep.floor, s.highestCounter())
 	}
 	ep.caughtUp = true
+	s.keepFloor()
 	return resultYes
 }
 
@@ -320,6 +333,7 @@ func (s *Server) vouch(rules *node.Rules, req protocol.Vouch) any {
 	}
 	maxTTL := max(old.maxTTL, toMillis(cmp.Or(req.MaxTTL, rules.MaxTTL)))
 	s.Data.epoch = epoch{identity: s.Identity, maxTTL: maxTTL, n: rules.N, floor: max(req.Floor, old.floor), caughtUp: true}
+	s.keepFloor()
 	s.identify(rules.Lag != 0)
 	return resultYes
 }
@@ -333,5 +347,6 @@ func (s *Server) watch(rules *node.Rules, req protocol.Watch) any {
 	case abstention != nil && reasonOf(abstention) != "quarantine":
 		return abstention
 	}
+	s.keepFloor()
 	return s.status(abstention)
 }

@@ -13,7 +13,7 @@ if abstention then
   return abstention
 end
 local top_counter = redis.call('ZREVRANGE', KEYS[2], 0, 0, 'WITHSCORES')
-local highest = math.max(tonumber(top_counter[2] or 0), votes and epoch.floor or 0)
+local highest = math.max(tonumber(top_counter[2] or 0), epoch and epoch.floor or 0)
 local time = redis.call('TIME')
 local now = time[1] * 1000000 + time[2]
 local max_ttl = epoch and epoch.max_ttl or 0

@@ -98,7 +98,8 @@ end
 if step == 'probe' then
   return 1
 end
-epoch.floor = math.max(tonumber(ARGV[1]), now)
+-- The new floor must differ from the last, because clients recognise a quarantine that they have missed by that.
+epoch.floor = math.max(tonumber(ARGV[1]), now, read_kept_floor() + 1)
 if ARGV[10] ~= '0' then
   -- A copied writer may have stored its token here since ARGV[1] was computed. A reader that joins a
   -- copied reader would share that token, unless the floor makes it raise the counter (R15).
@@ -109,5 +110,6 @@ end
 -- seems to be over.
 epoch.admitted = epoch.admitted - (full_lag - lag)
 epoch.quarantine = epoch.quarantine + (full_lag - lag)
+keep_floor(epoch, redis.call)
 store_epoch()
 return 1

@@ -45,6 +45,7 @@ if is_forced then
 end
 local floor = math.max(tonumber(ARGV[4]), old_epoch and old_epoch.floor or 0)
 local epoch = {identity = identity, max_ttl = max_ttl, n = ARGV[2], admitted = 0, quarantine = 0, floor = floor}
+keep_floor(epoch, redis.call)
 redis.call('SET', KEYS[1], format_epoch(epoch))
 record_evictions(ARGV[7], false)
 identify(KEYS[2], identity, ARGV[6])

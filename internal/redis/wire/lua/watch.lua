@@ -22,6 +22,9 @@ elseif abstention and reason ~= 'quarantine' then
   return abstention
 end
 record_received_bytes(epoch.identity)
+-- An older client may have set the floor, and may also be the first to see the next restart. A failure is ignored,
+-- because a node that refuses writes must still report its status.
+keep_floor(epoch, redis.pcall)
 purge_expired(long_locks_key, 1000)
 purge_expired(tombstones_key, 1000)
 -- With a witness the script sees no count, and a client notices an eviction only later.

@@ -1,0 +1,17 @@
+-- Scripts that set or replace a token floor include this file (R10).
+--
+-- Each quarantine begins with an epoch that has no floor, because all clients take a floor to mean that the node has
+-- caught up. But until the next grant, the floor may be the node's only record of earlier tokens. It is therefore also
+-- stored as a member of the counters. Older clients never remove that member, and read it as the highest counter.
+
+-- keep_floor stores the floor of an epoch among the counters, if there is one. call is redis.call or redis.pcall.
+local function keep_floor(epoch, call)
+  if epoch and epoch.floor then
+    call('ZADD', namespace .. '${counters_key}', 'GT', string.format('%.0f', epoch.floor), '${floor_member}')
+  end
+end
+
+-- read_kept_floor returns the highest floor that this node's data has had, or 0.
+local function read_kept_floor()
+  return tonumber(redis.call('ZSCORE', namespace .. '${counters_key}', '${floor_member}') or 0)
+end
