@@ -48,6 +48,11 @@ const (
 	Tombstones = libraryPrefix + "tombstones"
 	// Copier is the key that names the client whose turn it is to copy long locks to the node; see copylong.lua.
 	Copier = libraryPrefix + "copier"
+	// Placeholders is the key of the sorted set that lists the MinHolds that outlast a quarantine (R11); see
+	// placeholders.lua.
+	Placeholders = libraryPrefix + "placeholders"
+	// PlaceholderCopier is like [Copier], for placeholders; see copyplaceholders.lua.
+	PlaceholderCopier = libraryPrefix + "placeholdercopier"
 	// Counters is the key of the sorted set that holds the token counters (R10).
 	Counters = libraryPrefix + "tokens"
 	// Evictions is the key that stores the server's count of evicted keys at the time when [Epoch] was
@@ -82,7 +87,10 @@ const (
 
 // NodeKeys returns the keys that exist once on each node.
 func NodeKeys() []string {
-	return []string{Epoch, Identity, Follow, TTLs, LongLocks, Tombstones, Copier, Counters, Evictions, Witness, Owner, RollCall, Received}
+	return []string{
+		Epoch, Identity, Follow, TTLs, LongLocks, Tombstones, Copier, Placeholders, PlaceholderCopier,
+		Counters, Evictions, Witness, Owner, RollCall, Received,
+	}
 }
 
 // isReserved reports whether the default namespace keeps its own data in a key,
@@ -147,6 +155,8 @@ func ScriptConstants() map[string]string {
 		"tombstones_key":   Tombstones,
 		"copier_key":       Copier,
 		"counters_key":     Counters,
+		"placeholders_key": Placeholders,
+		"placeholder_turn": PlaceholderCopier,
 		"floor_member":     FloorMember,
 		"evictions_key":    Evictions,
 		"witness_key":      Witness,

@@ -59,16 +59,34 @@ type Extend struct {
 	// Check says that TTL only reaches the end that the lock has already. A node that may not extend or repair a long
 	// lock then refuses if it lacks the lock. Otherwise it moves the key's expiry to that end, but does not vote (R19).
 	Check bool
+	// Placeholder says that Value is the placeholder of a MinHold, and that TTL only reaches the end that it has already.
+	// The node lists the placeholder if TTL exceeds the MaxTTL (R11). It must not be combined with Repair or Check.
+	Placeholder bool
 }
+
+// placeholderPurpose is the field Other of an Extend with Placeholder.
+const placeholderPurpose = "placeholder"
 
 // Request converts the Extend to the generic Request that is sent to a node.
 func (e Extend) Request() Request {
-	return Request{Op: OpExtend, Key: e.Key, Value: e.Value, TTL: e.TTL, Token: e.Token, Repair: e.Repair, Held: e.Check}
+	req := Request{Op: OpExtend, Key: e.Key, Value: e.Value, TTL: e.TTL, Token: e.Token, Repair: e.Repair, Held: e.Check}
+	if e.Placeholder {
+		req.Other = placeholderPurpose
+	}
+	return req
 }
 
 // ExtendOf reads the parameters of the Extend operation from a generic Request.
 func ExtendOf(req *Request) Extend {
-	return Extend{Key: req.Key, Value: req.Value, TTL: req.TTL, Token: req.Token, Repair: req.Repair, Check: req.Held}
+	return Extend{
+		Key:         req.Key,
+		Value:       req.Value,
+		TTL:         req.TTL,
+		Token:       req.Token,
+		Repair:      req.Repair,
+		Check:       req.Held,
+		Placeholder: req.Other == placeholderPurpose,
+	}
 }
 
 // Release is a request that deletes Key if the key holds Value. Otherwise the node refuses.

@@ -46,6 +46,8 @@ type longLockFields struct {
 	ttl         time.Duration
 	unlistedTTL time.Duration
 	tombstone   Tombstone
+
+	hasPlaceholders bool
 }
 
 // orZero returns the fields, which are all zero if f is nil.
@@ -57,37 +59,40 @@ func (f *longLockFields) orZero() longLockFields {
 }
 
 // withTTLs returns the reply with the longest TTLs of a node's unlisted and long locks. The exported field Left gets
-// the longer of the two, so that an application that knows nothing of long locks waits them out.
-func withTTLs(reply Reply, unlisted, long time.Duration) Reply {
+// the longer of the two, so that an application that knows nothing of long locks waits them out. The reply also says whether
+// the node lists placeholders.
+func withTTLs(reply Reply, unlisted, long time.Duration, hasPlaceholders bool) Reply {
 	reply.Left = max(unlisted, long)
-	if long > 0 {
-		reply.long = &longLockFields{ttl: long, unlistedTTL: unlisted}
+	if long > 0 || hasPlaceholders {
+		reply.long = &longLockFields{ttl: long, unlistedTTL: unlisted, hasPlaceholders: hasPlaceholders}
 	}
 	return reply
 }
 
 // ttlsOf is the reverse of withTTLs.
-func ttlsOf(reply *Reply) (unlisted, long time.Duration) {
+func ttlsOf(reply *Reply) (unlisted, long time.Duration, hasPlaceholders bool) {
 	if reply.long == nil {
-		return reply.Left, 0
+		return reply.Left, 0, false
 	}
-	return reply.long.unlistedTTL, reply.long.ttl
+	return reply.long.unlistedTTL, reply.long.ttl, reply.long.hasPlaceholders
 }
 
 // ReadLongLocks is a request that reads one page of a node's list of long locks; see [LongLockPage].
 type ReadLongLocks struct {
 	// Cursor is empty for the first page, and otherwise the Cursor of the page before.
 	Cursor string
+	// Placeholders selects the list of placeholders instead (R11). Those that the client may not copy are reported as gone.
+	Placeholders bool
 }
 
 // Request converts the ReadLongLocks to the generic Request that is sent to a node.
 func (r ReadLongLocks) Request() Request {
-	return Request{Op: OpReadLongLocks, Other: r.Cursor}
+	return Request{Op: OpReadLongLocks, Other: r.Cursor, Held: r.Placeholders}
 }
 
 // ReadLongLocksOf reads the parameters of the ReadLongLocks operation from a generic Request.
 func ReadLongLocksOf(req *Request) ReadLongLocks {
-	return ReadLongLocks{Cursor: req.Other}
+	return ReadLongLocks{Cursor: req.Other, Placeholders: req.Held}
 }
 
 // LongLockPage is the reply to a ReadLongLocks.

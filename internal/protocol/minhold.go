@@ -1,6 +1,6 @@
 package protocol
 
-// This file has the operation that leaves the placeholder of a MinHold.
+// This file has the operations that leave the placeholder of a MinHold, and copy it to a restarted node.
 
 import "time"
 
@@ -41,4 +41,25 @@ func ExpireOf(req *Request) Expire {
 		PlaceholderTTL: req.Live,
 		RepeatFor:      req.TTL,
 	}
+}
+
+// CopyPlaceholders is a request that sets and lists placeholders on a node, whether or not it votes. It leaves out those
+// whose keys are taken. The node refuses if it is another copy's turn.
+type CopyPlaceholders struct {
+	// Copier is a random text that is the same in all requests of one copy.
+	Copier string
+	// Turn is for how long the node refuses other copies from now on. With 0 the request only ends the turn.
+	Turn time.Duration
+	// Placeholders are the placeholders to set. Each must have time left.
+	Placeholders []LongLock
+}
+
+// Request converts the CopyPlaceholders to the generic Request that is sent to a node.
+func (c CopyPlaceholders) Request() Request {
+	return Request{Op: OpCopyPlaceholders, Next: c.Copier, Live: c.Turn, long: &longLockFields{locks: c.Placeholders}}
+}
+
+// CopyPlaceholdersOf reads the parameters of the CopyPlaceholders operation from a generic Request.
+func CopyPlaceholdersOf(req *Request) CopyPlaceholders {
+	return CopyPlaceholders{Copier: req.Next, Turn: req.Live, Placeholders: req.long.orZero().locks}
 }

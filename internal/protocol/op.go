@@ -36,7 +36,7 @@ const (
 	OpReadEvictionPolicy
 	OpReadEvictionCount
 
-	// The catch-up sends these, and only if a node has reported long locks.
+	// The catch-up sends these, and only if a node has reported long locks or placeholders.
 
 	OpReadLongLocks
 	OpCopyLongLocks
@@ -56,6 +56,10 @@ const (
 	// A Locker sends this after a release has failed on another node.
 
 	OpRelay
+
+	// The catch-up sends this, and only if a node has reported placeholders.
+
+	OpCopyPlaceholders
 
 	// OpCount is the number of operations.
 	OpCount = int(iota)
@@ -92,6 +96,7 @@ var opNames = [OpCount]string{
 	OpReadEvictionPolicy: "read of the eviction policy",
 	OpReadLongLocks:      "read of long locks",
 	OpCopyLongLocks:      "copy of long locks",
+	OpCopyPlaceholders:   "copy of placeholders",
 	OpFindTombstone:      "look for a tombstone",
 	OpReadEvictionCount:  "read of the eviction counter",
 	OpReadReplication:    "read of the replicas",

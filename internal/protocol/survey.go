@@ -59,6 +59,8 @@ type SurveyReply struct {
 	MaxTTL time.Duration
 	// LongLockTTL is the longest TTL that a long lock on the node may have, or 0 if there can be none.
 	LongLockTTL time.Duration
+	// HasPlaceholders is true if the node lists placeholders of MinHolds (R11).
+	HasPlaceholders bool
 	// Cursor is where the next Survey continues, if State is StateMore.
 	Cursor string
 }
@@ -72,11 +74,13 @@ func SurveyReplyOf(reply *Reply) SurveyReply {
 		MaxTTL:      reply.MaxTTL,
 		Cursor:      reply.Key,
 		LongLockTTL: reply.long.orZero().ttl,
+
+		HasPlaceholders: reply.long.orZero().hasPlaceholders,
 	}
 }
 
 // Reply converts the SurveyReply to the generic Reply that a node returns.
 func (s SurveyReply) Reply() Reply {
 	reply := Reply{Vote: quorum.Granted, State: s.State, Identity: s.Identity, Now: s.Now, MaxTTL: s.MaxTTL, Key: s.Cursor}
-	return withTTLs(reply, 0, s.LongLockTTL)
+	return withTTLs(reply, 0, s.LongLockTTL, s.HasPlaceholders)
 }

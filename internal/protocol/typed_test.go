@@ -72,6 +72,7 @@ func TestTypedRequestsAndRepliesRoundTrip(t *testing.T) {
 	assertRequestRoundTrip(t, OpRelay, RelayOf)
 	assertRequestRoundTrip(t, OpSetMaxTTL, SetMaxTTLOf)
 	assertRequestRoundTrip(t, OpExpire, ExpireOf)
+	assertRequestRoundTrip(t, OpCopyPlaceholders, CopyPlaceholdersOf)
 	assertRequestRoundTrip(t, OpScan, ScanOf)
 	assertRequestRoundTrip(t, OpPoll, PollOf)
 	assertRequestRoundTrip(t, OpWatch, WatchOf)

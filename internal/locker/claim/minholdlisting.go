@@ -1,8 +1,8 @@
 package claim
 
-// This file puts placeholders that outlast a quarantine on the nodes' lists of long locks, so that a restarted node gets
-// a copy (R19). The release itself must not list them. Unless a majority has a placeholder, another client can acquire
-// the lock, and copies of the placeholder would then displace that holder.
+// This file puts placeholders that outlast a quarantine on the nodes' lists of placeholders, so that a restarted node gets
+// a copy (R11). The release itself must not list them. Unless a majority has a placeholder, another client can acquire
+// the lock, and copies of the placeholder would then keep restarted nodes from that holder.
 
 import (
 	"errors"
@@ -14,10 +14,9 @@ import (
 )
 
 var errListingUnconfirmed = errors.New("the lock was released and its MinHold was applied, " +
-	"but node restarts may end the MinHold early because too few nodes confirmed its registration as a long lock")
+	"but node restarts may end the MinHold early because too few nodes confirmed its registration for copying")
 
-// listLongPlaceholders extends each long placeholder to the end that it has already, which makes the nodes list it. It
-// returns the requests that it has sent.
+// listLongPlaceholders asks the nodes to list each long placeholder, and returns the requests that it has sent.
 func (m *MinHold) listLongPlaceholders() []*broadcast.Broadcast {
 	registry := m.newestClaim().registry
 	group := registry.group
@@ -30,7 +29,7 @@ func (m *MinHold) listLongPlaceholders() []*broadcast.Broadcast {
 		if !registry.mayBeLong(remaining) {
 			continue
 		}
-		extend := protocol.Extend{Key: c.Key(), Value: PlaceholderValue(c.Value()), TTL: remaining}
+		extend := protocol.Extend{Key: c.Key(), Value: PlaceholderValue(c.Value()), TTL: remaining, Placeholder: true}
 		listing := group.NewGather(extend.Request())
 		listing.Patience().Context = m.patience
 		listing.Send()
@@ -40,7 +39,7 @@ func (m *MinHold) listLongPlaceholders() []*broadcast.Broadcast {
 }
 
 // awaitListings waits until the listings are decided. It returns an error unless they have reached a majority that has
-// the placeholder: a node that restarts prunes a listed value which the other nodes do not list.
+// the placeholder, because the restart of a minority could otherwise erase all its entries.
 func (m *MinHold) awaitListings(listings []*broadcast.Broadcast) error {
 	group := m.newestClaim().registry.group
 	for _, listing := range listings {
@@ -64,7 +63,7 @@ func (m *MinHold) awaitListings(listings []*broadcast.Broadcast) error {
 }
 
 // missedListing reports whether a listing has failed on a node for a reason that Unlock must report. A quarantine is
-// none, because the node then copies the others' lists. Nor is a missing permission, since MinHold works without the list.
+// none, because the node then gets a copy of the others' lists. Nor is a missing permission, since MinHold works without the list.
 func missedListing(reply node.Reply) bool {
 	if reply.Err == nil || reply.Permanent || reply.Behind {
 		return false

@@ -43,13 +43,15 @@ func (a *Admin) newCopyJob(target int, plan catchUpPlan) *copyJob {
 		sources:         plan.sources,
 		sourcesMustVote: !slices.Contains(plan.sources, target),
 		request: protocol.CopyLongLocks{
-			Copier: rand.Text(),
-			// A client that dies in its turn delays the others by this long.
-			Turn:       8 * a.group.Settings.NodeTimeout,
+			Copier:     rand.Text(),
+			Turn:       a.copyTurn(),
 			SurveyedAt: plan.request.SurveyedAt,
 		},
 	}
 }
+
+// copyTurn returns for how long a request reserves the target. A client that dies in its turn delays the others by this long.
+func (a *Admin) copyTurn() time.Duration { return 8 * a.group.Settings.NodeTimeout }
 
 // reading maps each long lock that the sources have to the longest time that it has left on any of them.
 type reading map[protocol.Entry]time.Duration

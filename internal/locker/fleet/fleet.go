@@ -8,6 +8,7 @@
 //   - check.go validates the list of nodes when a Locker is created.
 //   - catchup.go and settle.go readmit a node after its quarantine, and give it a token floor and the MaxTTL.
 //   - longlocks.go, longlist.go and copy.go copy the locks whose TTL exceeds the MaxTTL to such a node.
+//   - placeholders.go copies long MinHolds to such a node, without making its vote depend on that.
 //   - tombstones.go uses the nodes' records of releases, called tombstones, to keep released locks from being restored.
 //   - bootstrap.go lets the empty nodes of a new fleet vote without a quarantine. force.go does the same for nodes that
 //     are not empty.
@@ -37,11 +38,17 @@ type Admin struct {
 	group  *broadcast.Group
 	tokens *tokens.Proposer
 
-	// catchUpMu guards catchUpDoneByNode.
+	// catchUpMu guards catchUpDoneByNode and placeholderCopyByNode.
 	catchUpMu sync.Mutex
 
 	// catchUpDoneByNode maps the index of each node that is catching up to a channel that is closed when that job ends.
 	catchUpDoneByNode map[int]chan struct{}
+
+	// placeholderCopyByNode maps the index of a node to the latest copy of placeholders that a catch-up has started.
+	placeholderCopyByNode map[int]*placeholderCopyRecord
+
+	// placeholderCopies counts those copies while they run. They may outlast their catch-up.
+	placeholderCopies sync.WaitGroup
 
 	// bootstrapMu lets one Bootstrap run at a time, and guards unfinishedBootstrap.
 	bootstrapMu sync.Mutex
@@ -67,7 +74,12 @@ type Admin struct {
 
 // NewAdmin makes an Admin. Whenever the Admin raises the lower bound of a node's tokens, it informs proposer.
 func NewAdmin(group *broadcast.Group, proposer *tokens.Proposer) *Admin {
-	return &Admin{group: group, tokens: proposer, catchUpDoneByNode: make(map[int]chan struct{})}
+	return &Admin{
+		group:                 group,
+		tokens:                proposer,
+		catchUpDoneByNode:     make(map[int]chan struct{}),
+		placeholderCopyByNode: make(map[int]*placeholderCopyRecord),
+	}
 }
 
 // Wait returns when all catch-up jobs have ended. Call it after the group has been closed.
@@ -78,6 +90,7 @@ func (a *Admin) Wait() {
 	for _, done := range running {
 		<-done
 	}
+	a.placeholderCopies.Wait()
 }
 
 // askNode sends a request to node i and waits for the reply.

@@ -139,6 +139,8 @@ type fleetReading struct {
 	longestMaxTTL  time.Duration
 	// mayHaveLongLocks lists the nodes that have an entry or a note of a long lock.
 	mayHaveLongLocks []int
+	// withPlaceholders lists the nodes that have placeholders of MinHolds.
+	withPlaceholders []int
 }
 
 // readFleet reads all nodes. It reads the identities first: a node that restarts afterwards refuses its Vouch, so the
@@ -160,6 +162,9 @@ func (a *Admin) readFleet(ctx context.Context) (fleetReading, error) {
 		if mark.LongLockTTL > 0 {
 			reading.mayHaveLongLocks = append(reading.mayHaveLongLocks, i)
 		}
+		if mark.HasPlaceholders {
+			reading.withPlaceholders = append(reading.withPlaceholders, i)
+		}
 	}
 	return reading, nil
 }
@@ -167,7 +172,23 @@ func (a *Admin) readFleet(ctx context.Context) (fleetReading, error) {
 // forceVotes lets the nodes that were read vote at once. began is a time before the reading.
 func (r fleetReading) forceVotes(ctx context.Context, maxTTL time.Duration, began time.Time) error {
 	vouch := protocol.Vouch{Floor: floorAbove(r.survey, r.highestCounter), MaxTTL: maxTTL, Force: true}
-	return r.admin.letAllVoteWithoutQuarantine(ctx, vouch, r.survey, began)
+	if err := r.admin.letAllVoteWithoutQuarantine(ctx, vouch, r.survey, began); err != nil {
+		return err
+	}
+	r.spreadPlaceholders(ctx)
+	return nil
+}
+
+// spreadPlaceholders copies placeholders to all nodes, which will get no catch-up. A failure only shortens a MinHold.
+func (r fleetReading) spreadPlaceholders(ctx context.Context) {
+	if len(r.withPlaceholders) == 0 {
+		return
+	}
+	for i := range r.admin.group.Size() {
+		if ctx.Err() == nil {
+			_ = r.admin.copyPlaceholders(i, r.withPlaceholders)
+		}
+	}
 }
 
 // checkNoNodeVotes returns ErrConfig if a node votes, or never can. A node that votes shows that the fleet is in

@@ -17,10 +17,16 @@ var (
 
 // longLockPages reads the list of long locks of node i, page by page. An error ends the sequence.
 func (a *Admin) longLockPages(i int) iter.Seq2[protocol.LongLockPage, error] {
+	return a.listPages(i, protocol.ReadLongLocks{})
+}
+
+// listPages is like longLockPages, for the list that read selects.
+func (a *Admin) listPages(i int, read protocol.ReadLongLocks) iter.Seq2[protocol.LongLockPage, error] {
 	return func(yield func(protocol.LongLockPage, error) bool) {
 		var previous protocol.LongLockPage
 		for {
-			reply, err := a.askAboutLongLocks(i, protocol.ReadLongLocks{Cursor: previous.Cursor}.Request())
+			read.Cursor = previous.Cursor
+			reply, err := a.askAboutLongLocks(i, read.Request())
 			page := protocol.LongLockPageOf(&reply)
 			if err == nil && previous.Cursor != "" && page.Data != previous.Data {
 				err = a.group.NodeError(i, errSourceChanged)

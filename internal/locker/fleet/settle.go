@@ -44,10 +44,13 @@ const (
 // result is true if this call has let the node vote.
 func (a *Admin) restoreVoteAfterQuarantine(i int, ignoreSilentNodes bool) (settled bool) {
 	answerDeadline := time.Now().Add(4 * a.group.Settings.NodeTimeout)
-	for {
+	for isFirstPass := true; ; isFirstPass = false {
 		plan, ok := a.planCatchUp(i)
 		if !ok {
 			return false
+		}
+		if isFirstPass {
+			a.offerPlaceholders(i, plan)
 		}
 		if ignoreSilentNodes && plan.sources == nil {
 			plan.sources = plan.answering
@@ -105,6 +108,9 @@ type catchUpPlan struct {
 
 	// answering are the nodes that have answered, including the one that is catching up.
 	answering []int
+
+	// hasPlaceholders is true if a node that has answered lists placeholders of MinHolds.
+	hasPlaceholders bool
 }
 
 // planCatchUp queries all nodes, and computes the Settle request that lets node i vote again. It returns false
@@ -157,6 +163,7 @@ func (a *Admin) planCatchUp(i int) (catchUpPlan, bool) {
 		req.Grace = extraWaitIfTooFewVoters
 	}
 	plan.request = req
+	plan.hasPlaceholders = survey.HasPlaceholders || slices.ContainsFunc(others.markReplies, hasPlaceholders)
 	return plan, true
 }
 
@@ -252,6 +259,8 @@ func (a *Admin) readOtherNodes(i int) otherNodesSummary {
 }
 
 func isVoter(mark protocol.MarkReply) bool { return mark.CaughtUp }
+
+func hasPlaceholders(mark protocol.MarkReply) bool { return mark.HasPlaceholders }
 
 func isAnyNode(protocol.MarkReply) bool { return true }
 

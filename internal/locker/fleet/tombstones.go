@@ -43,13 +43,18 @@ func (j *copyJob) finishReleases(entries []protocol.Entry) (ended []protocol.Ent
 		if err := j.keepTurn(); err != nil {
 			return nil, err
 		}
-		endedOnPage := j.admin.findEnded(page)
-		j.admin.askAllAboutEach(endedOnPage, func(entry protocol.Entry) node.Request {
-			return protocol.Release{Key: entry.Key, Value: entry.Value}.Request()
-		})
-		ended = append(ended, endedOnPage...)
+		ended = append(ended, j.admin.releaseEnded(page)...)
 	}
 	return ended, nil
+}
+
+// releaseEnded is finishReleases for one page.
+func (a *Admin) releaseEnded(entries []protocol.Entry) (ended []protocol.Entry) {
+	ended = a.findEnded(entries)
+	a.askAllAboutEach(ended, func(entry protocol.Entry) node.Request {
+		return protocol.Release{Key: entry.Key, Value: entry.Value}.Request()
+	})
+	return ended
 }
 
 // findEnded returns the values whose tombstones prove that nobody holds them. One of a release is enough. Those of a

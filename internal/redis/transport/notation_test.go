@@ -34,7 +34,7 @@ var (
 	// opNames is indexed by protocol.Op.
 	opNames = strings.Fields("acquire extend release resume fence inspect force mark settle survey vouch " +
 		"enter leave pass acquireall slots leaveslots echo setmaxttl expire scan poll watch admit readpolicy readcount readlong copy " +
-		"extendmany readreplication tombstone")
+		"extendmany readreplication tombstone relay copyplaceholder")
 )
 
 // splitWords splits a line at spaces. A quoted phrase counts as one word.
@@ -132,13 +132,13 @@ func (f *nodeFixture) parseRequest(words []string) protocol.Request {
 		req = protocol.Survey{Pattern: "*"}.Request()
 	case protocol.OpVouch:
 		req = protocol.Vouch{Identity: f.expand("$id"), Floor: 1, Deadline: uint64(f.evalSum("now+1m"))}.Request()
-	case protocol.OpCopyLongLocks:
+	case protocol.OpCopyLongLocks, protocol.OpCopyPlaceholders:
 		req.Next, req.Other = "first", fmt.Sprint(f.evalSum("now"))
 	case protocol.OpSettle:
 		now := uint64(f.evalSum("now"))
 		req = protocol.Settle{Floor: 1, SurveyedAt: now, ClientUnixMillis: now / 1000}.Request()
 	}
-	var decided, more bool
+	var decided, more, placeholder bool
 	var kept, removed, longLockStep string
 	var longLockTTL time.Duration
 	rest := f.parseOptions(words[1:], map[string]any{
@@ -147,7 +147,7 @@ func (f *nodeFixture) parseRequest(words []string) protocol.Request {
 		"old": &req.Other, "pattern": &req.Other, "identity": &req.Other, "surveyed": &req.Other, "known": &req.Other, "notice": &req.Other,
 		"clock": &req.Value, "latest": &req.Value, "decided": &decided, "more": &more,
 		"copier": &req.Next, "turn": &req.Live, "long": &longLockTTL, "step": &longLockStep,
-		"slots": &req.Slots, "from": &req.FirstSlot,
+		"placeholder": &placeholder, "placeholders": &req.Held, "slots": &req.Slots, "from": &req.FirstSlot,
 		"standing": (*string)(&req.Standing), "suffix": &req.Suffix, "wake": &req.Wake, "announce": (*string)(&req.Announce), "keep": &kept, "remove": &removed,
 	})
 	req.QueueEntries = append(f.parseQueueEntries(kept, req.TTL, req.Live), f.parseQueueEntries(removed, req.TTL, 0)...)
@@ -180,6 +180,14 @@ func (f *nodeFixture) parseRequest(words []string) protocol.Request {
 		copyLocks := protocol.CopyLongLocksOf(&req)
 		copyLocks.Locks = []protocol.LongLock{{Entry: protocol.Entry{Key: req.Key, Value: req.Value}, Left: req.TTL}}
 		req = copyLocks.Request()
+	case protocol.OpCopyPlaceholders:
+		copyPlaceholders := protocol.CopyPlaceholdersOf(&req)
+		copyPlaceholders.Placeholders = []protocol.LongLock{{Entry: protocol.Entry{Key: req.Key, Value: req.Value}, Left: req.TTL}}
+		req = copyPlaceholders.Request()
+	case protocol.OpExtend:
+		extend := protocol.ExtendOf(&req)
+		extend.Placeholder = placeholder
+		req = extend.Request()
 	}
 	if decided {
 		closed := make(chan struct{})

@@ -30,6 +30,7 @@ var fullRequests = []struct {
 	{protocol.Acquire{Key: "k", Value: "v", TTL: second, ProposedToken: 7, Standing: protocol.InTurn}, allButLag},
 	{protocol.AcquireAll{Entries: []protocol.Entry{{Key: "a", Value: "v"}}, TTL: second, ProposedToken: 7}, allButLag},
 	{protocol.Extend{Key: "k", Value: "v", TTL: second, Token: 7, Repair: true, Check: true}, allSettings},
+	{protocol.Extend{Key: "k", Value: "v", TTL: second, Placeholder: true}, allSettings},
 	{protocol.Resume{Key: "k", Value: "v", TTL: second, ProposedToken: 7, OldValue: "o"}, allButLag},
 	{protocol.Fence{Key: "k", Value: "v", Token: 7}, sentSettings{layout: true, lag: true}},
 	{protocol.Poll{Key: "k", LockerID: "id", SlotCount: 200, FirstSlot: 3, WakeOthers: true, Announce: protocol.MessageIdle}, allButLag},
@@ -48,7 +49,10 @@ var fullRequests = []struct {
 	{protocol.Admit{
 		ExpectEpoch: true, GivesHeadStart: true, WatchRecord: "w", MinQuarantine: second, LongestTTL: minute, ClientUnixMillis: 9,
 	}, sentSettings{layout: true, eviction: true, lag: true}},
-	{protocol.ReadLongLocks{Cursor: "7"}, sentSettings{layout: true, eviction: true}},
+	{protocol.ReadLongLocks{Cursor: "7", Placeholders: true}, sentSettings{layout: true, eviction: true}},
+	{protocol.CopyPlaceholders{
+		Copier: "c", Turn: second, Placeholders: []protocol.LongLock{{Entry: protocol.Entry{Key: "k", Value: "v"}, Left: hour}},
+	}, sentSettings{eviction: true}},
 	{protocol.CopyLongLocks{
 		Copier: "c", Turn: second, SurveyedAt: 8, Locks: []protocol.LongLock{{Entry: protocol.Entry{Key: "k", Value: "v"}, Left: hour}},
 	}, sentSettings{layout: true, eviction: true}},

@@ -129,7 +129,7 @@ const (
 	lockKeys keyKind = iota
 	// entryKeys stands for the keys of an AcquireAll or an ExtendMany.
 	entryKeys
-	// longLockKeys stands for the keys of a CopyLongLocks.
+	// longLockKeys stands for the keys of a CopyLongLocks or a CopyPlaceholders.
 	longLockKeys
 	// queueKey stands for the queue of the lock or semaphore.
 	queueKey

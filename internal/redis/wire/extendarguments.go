@@ -16,7 +16,7 @@ func extendArguments(c *argumentCodec, req *protocol.Request) {
 	c.restartGuardArguments()
 	c.failoverLagArgument()
 	c.evictionStateArgument()
-	c.boolArgument(&extend.Check)
+	c.extendPurposeArgument(&extend)
 	c.boolArgument(&c.valuesOnly)
 	if c.decoding {
 		*req = extend.Request()
@@ -66,4 +66,20 @@ func (c *argumentCodec) sharedTTLArgument(field *time.Duration) {
 	}
 	c.ttlPerLock = c.prepared.All != nil && c.prepared.All.TTLMillis != nil
 	c.writeIf(!c.ttlPerLock, c.prepared.TTLMillis)
+}
+
+// extendPurposeArgument writes or reads the fields Check and Placeholder. They exclude each other and share an argument,
+// because each further one would slow down every renewal.
+func (c *argumentCodec) extendPurposeArgument(extend *protocol.Extend) {
+	const check, placeholder = "1", "placeholder"
+	switch {
+	case c.decoding:
+		word := c.read()
+		extend.Check = word == check
+		extend.Placeholder = word == placeholder
+	case extend.Placeholder:
+		c.write(placeholder)
+	default:
+		c.writeIf(extend.Check, check)
+	}
 }

@@ -3,10 +3,12 @@ package wire
 import (
 	"slices"
 
+	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/protocol"
 )
 
-// This file has the arguments and results of the scripts that a catch-up runs for long locks (R19).
+// This file has the arguments and results of the scripts that a catch-up runs for long locks (R19) and
+// placeholders (R11).
 
 func parseLongLockPage(_ *protocol.Request, result any) (reply protocol.Reply, ok bool) {
 	var page protocol.LongLockPage
@@ -35,6 +37,7 @@ func readLongLocksArguments(c *argumentCodec, req *protocol.Request) {
 	c.stringArgument(&read.Cursor)
 	c.layoutArgument()
 	c.evictionStateArgument()
+	c.boolArgument(&read.Placeholders)
 	if c.decoding {
 		*req = read.Request()
 	}
@@ -53,6 +56,23 @@ func copyLongLocksArguments(c *argumentCodec, req *protocol.Request) {
 	}
 	if c.decoding {
 		*req = copyLocks.Request()
+	}
+}
+
+func copyPlaceholdersArguments(c *argumentCodec, req *protocol.Request) {
+	copyPlaceholders := protocol.CopyPlaceholdersOf(req)
+	c.stringArgument(&copyPlaceholders.Copier)
+	c.millisArgument(&copyPlaceholders.Turn)
+	c.evictionStateArgument()
+	for i := range copyPlaceholders.Placeholders {
+		placeholder := &copyPlaceholders.Placeholders[i]
+		counter := keyspace.CounterIndex(placeholder.Key)
+		c.stringArgument(&placeholder.Value)
+		c.millisArgument(&placeholder.Left)
+		c.intArgument(&counter)
+	}
+	if c.decoding {
+		*req = copyPlaceholders.Request()
 	}
 }
 

@@ -26,7 +26,7 @@ type operation struct {
 }
 
 // extendScript serves two operations. ParseCommand reads the commands of both as those of OpExtend.
-var extendScript = newScript(guardLua, longLocksLua, include("promotion", "now", "readers", "barrier", "holders", "prolong", "queuekey", "repair", "extend"))
+var extendScript = newScript(guardLua, placeholdersLua, include("promotion", "now", "readers", "barrier", "holders", "prolong", "queuekey", "repair", "extend"))
 
 // operations describes the command and the result of each operation. It is indexed by Op.
 var operations = [protocol.OpCount]operation{
@@ -155,7 +155,7 @@ var operations = [protocol.OpCount]operation{
 	},
 
 	protocol.OpMark: {
-		script:      newScript(voterLua, longLocksLua, include("mark")),
+		script:      newScript(voterLua, placeholdersLua, include("mark")),
 		keys:        []keyKind{epochKey, countersKey},
 		arguments:   markArguments,
 		parseResult: parseMark,
@@ -167,7 +167,7 @@ var operations = [protocol.OpCount]operation{
 		parseResult: parseYesOrNo,
 	},
 	protocol.OpSurvey: {
-		script:      newScript(include("readonly"), voteLua, longLocksLua, include("survey")),
+		script:      newScript(include("readonly"), voteLua, placeholdersLua, include("survey")),
 		keys:        []keyKind{epochKey, countersKey},
 		arguments:   surveyArguments,
 		parseResult: parseSurvey,
@@ -186,13 +186,13 @@ var operations = [protocol.OpCount]operation{
 		parseResult: parseSetMaxTTL,
 	},
 	protocol.OpWatch: {
-		script:      newScript(voteLua, longLocksLua, lazyListChecksLua, include("status", "floor", "watch")),
+		script:      newScript(voteLua, placeholdersLua, lazyListChecksLua, include("status", "floor", "watch")),
 		keys:        []keyKind{epochKey},
 		arguments:   watchArguments,
 		parseResult: parseEpochStatus,
 	},
 	protocol.OpAdmit: {
-		script:      newScript(voteLua, longLocksLua, include("recordevictions", "identify", "headstart", "status", "floor", "admit")),
+		script:      newScript(voteLua, placeholdersLua, include("recordevictions", "identify", "headstart", "status", "floor", "admit")),
 		keys:        []keyKind{epochKey, identityKey, countersKey},
 		arguments:   admitArguments,
 		parseResult: parseAdmit,
@@ -207,6 +207,12 @@ var operations = [protocol.OpCount]operation{
 		script:      newScript(voteLua, longLocksLua, include("now", "readers", "barrier", "copylong")),
 		keys:        []keyKind{longLockKeys, epochKey},
 		arguments:   copyLongLocksArguments,
+		parseResult: parseYesOrNo,
+	},
+	protocol.OpCopyPlaceholders: {
+		script:      newScript(placeholdersLua, include("evictioncount", "evictions", "now", "readers", "copyplaceholders")),
+		keys:        []keyKind{longLockKeys, epochKey},
+		arguments:   copyPlaceholdersArguments,
 		parseResult: parseYesOrNo,
 	},
 	protocol.OpFindTombstone: {
@@ -261,7 +267,7 @@ func CanShareCommand(a, b *protocol.Request) bool {
 	if a.Op != b.Op || !TakesSeveralLocks(a.Op) {
 		return false
 	}
-	return a.Op == protocol.OpRelease || (a.TTL == b.TTL && a.Standing == b.Standing && a.Held == b.Held)
+	return a.Op == protocol.OpRelease || (a.TTL == b.TTL && a.Standing == b.Standing && a.Held == b.Held && a.Other == b.Other)
 }
 
 // IsUnrepeatable reports whether running the request again would give a different result. That is so if

@@ -226,15 +226,19 @@ func slotsInRange(slots []int, slotCount int) bool {
 
 func parseMark(_ *protocol.Request, result any) (reply protocol.Reply, ok bool) {
 	var mark protocol.MarkReply
-	ok = unpackAtLeast(3, result, &mark.CaughtUp, &mark.HighestCounter, &mark.Now, &mark.MaxTTL, &mark.LongestTTL, &mark.LongLockTTL)
+	ok = unpackAtLeast(3, result, &mark.CaughtUp, &mark.HighestCounter, &mark.Now,
+		&mark.MaxTTL, &mark.LongestTTL, &mark.LongLockTTL, &mark.HasPlaceholders)
 	return mark.Reply(), ok
 }
 
 func parseEpochStatus(_ *protocol.Request, result any) (reply protocol.Reply, ok bool) {
 	var status protocol.EpochStatus
 	abstention := new([]any)
-	ok = unpackList(result, &status.MaxTTL, &status.Votes, &status.LongestTTL, &status.LongLockTTL, abstention) ||
-		unpackAtLeast(3, result, &status.MaxTTL, &status.Votes, &status.LongestTTL, &status.LongLockTTL, &status.Floor)
+	unpackWith := func(detail any) bool {
+		return unpackAtLeast(3, result, &status.MaxTTL, &status.Votes, &status.LongestTTL, &status.LongLockTTL,
+			detail, &status.HasPlaceholders)
+	}
+	ok = unpackWith(abstention) || unpackWith(&status.Floor)
 	return status.Reply(), ok
 }
 
@@ -267,6 +271,6 @@ func parseSurvey(_ *protocol.Request, result any) (reply protocol.Reply, ok bool
 	var survey protocol.SurveyReply
 	state := (*string)(&survey.State)
 	ok = unpackList(result, &survey.Identity, state, &survey.Now, &survey.Cursor) ||
-		unpackAtLeast(3, result, &survey.Identity, state, &survey.Now, &survey.MaxTTL, &survey.LongLockTTL)
+		unpackAtLeast(3, result, &survey.Identity, state, &survey.Now, &survey.MaxTTL, &survey.LongLockTTL, &survey.HasPlaceholders)
 	return survey.Reply(), ok
 }

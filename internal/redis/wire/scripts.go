@@ -327,7 +327,10 @@ var (
 	// longLocksLua defines the Lua functions for the TTL record and the list of long locks.
 	longLocksLua = include("clock", "ttls", "longlist", "longlocks")
 
-	// lazyLongLocksLua defines the same only when the script calls long_lock_functions().
+	// placeholdersLua defines the same, and the functions for the list of placeholders.
+	placeholdersLua = join(longLocksLua, include("placeholders"))
+
+	// lazyLongLocksLua defines what longLocksLua does, but only when the script calls long_lock_functions().
 	lazyLongLocksLua = defineLazily("long_lock_functions", longLocksLua, "grant_long_lock", "list_long_lock")
 
 	// lazyListChecksLua defines list_checks(), which compares the list of long locks with the keys. longLocksLua must

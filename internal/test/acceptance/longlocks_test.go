@@ -129,6 +129,21 @@ func TestLongLocksSurviveRestarts(t *testing.T) {
 		time.Sleep(time.Until(end) + time.Second)
 		t.mustUnlock(t.mustTryAcquire(locker, "lock:brief"))
 	})
+	runOnThreeNodes(t, "a MinHold blocks no other lock while one node is down and another restarts", lowMaxTTL, func(t *fixture) {
+		locker := t.threeNodeLocker(time.Second)
+		lock := t.mustTryAcquire(locker, "lock:a", redlock.MinHold(week))
+		require.Eventually(t, hangTimeout, "all nodes have the lock", func() bool {
+			return len(t.nodesWithKey("lock:a")) == 3
+		})
+		t.mustUnlock(lock)
+		require.Eventually(t, hangTimeout, "all nodes list the placeholder", func() bool {
+			return len(t.nodesWithKey(keyspace.Placeholders)) == 3
+		})
+		t.Node(2).Kill()
+		t.rollingRestartEmpty(0, 1)
+		t.mustUnlock(t.mustAcquire(locker, "lock:b"))
+		t.requireHeld(locker, "lock:a")
+	})
 	runOnThreeNodes(t, "a MinHold that has reached only a minority is not copied", lowMaxTTL, func(t *fixture) {
 		job := t.threeNodeLocker(time.Second)
 		lock := t.mustTryAcquire(job, "lock:a", redlock.MinHold(week))
@@ -318,6 +333,21 @@ func TestPermissionsToCopyLongLocks(t *testing.T) {
 	})
 }
 
+// A user without access to the key of a MinHold lets the node vote anyway.
+func TestMinHoldOfAnotherUserDoesNotBlockTheCatchUp(t *testing.T) {
+	runOnServers(t, 3, func(t *fixture) {
+		const ttl = 2 * time.Second
+		quick := redlock.WithMinQuarantine(ttl)
+		job := t.mustBootstrap(t.lockerFromURLs(t.addUserWithout("locker"), ttl, quick))
+		t.mustUnlock(t.mustTryAcquire(job, "lock:a", redlock.MinHold(week)))
+		require.NoError(t, job.Close())
+
+		t.lockerFromURLs(t.addUserWithout("neighbour", "~lock:*"), ttl, quick)
+		t.runCommand(t.Node(0), "FLUSHALL")
+		t.waitForThreeNodesToVote()
+	})
+}
+
 func TestLongLocksOnACluster(tt *testing.T) {
 	t := newClusterFixture(tt, 3)
 	locker := t.mustBootstrap(t.openWithQuery("&namespace=shop:", briefTTL))
@@ -325,6 +355,7 @@ func TestLongLocksOnACluster(tt *testing.T) {
 	require.NoError(t, err)
 	reader := t.mustLock(locker.TryRLock(t.ctx(), "shared", redlock.Lease(week)))
 	permit := t.mustLock(locker.Semaphore("permits", 1).TryAcquire(t.ctx(), redlock.Lease(week)))
+	t.mustUnlock(t.mustLock(locker.TryRLock(t.ctx(), "daily", redlock.MinHold(week))))
 	for _, slot := range voterSlots[:2] {
 		master := t.cluster.MasterOf(slot)
 		t.runCommand(master.Node, "FLUSHALL")
@@ -335,6 +366,7 @@ func TestLongLocksOnACluster(tt *testing.T) {
 	}
 	t.requireHeld(locker, "{user}:7")
 	t.requireHeld(locker, "shared")
+	t.requireHeld(locker, "daily")
 	t.mustUnlock(t.mustLock(locker.Resume(t.ctx(), "{user}:7", value)), reader, permit)
 	for _, master := range t.servers {
 		require.Eventually(t, clusterTimeout, "the list is empty", func() bool {
@@ -343,8 +375,8 @@ func TestLongLocksOnACluster(tt *testing.T) {
 	}
 }
 
-// Unlock replaces the lock with a placeholder for the MinHold, and lists it as a long lock. With one node in
-// quarantine, that step waits for the partitioned node. Unlock must still return when its context expires.
+// Unlock replaces the lock with a placeholder for the MinHold, and lists it in a second round trip. With one node in
+// quarantine and another partitioned, Unlock must still return promptly.
 func TestUnlockWithALongMinHoldRespectsItsContext(t *testing.T) {
 	runOnFiveNodes(t, func(t *fixture) {
 		locker, err := redlock.New(t.Clients()[:3])

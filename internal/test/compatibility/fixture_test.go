@@ -60,9 +60,15 @@ var (
 	}
 )
 
-func masters(count int, query string) func(*testing.T) deployment {
+// persistentTopologies keep their data when they restart.
+var persistentTopologies = []topology{
+	{"one master", "", masters(1, "", redlocktest.Persist(redlocktest.Always))},
+	{"three masters", "", masters(3, "", redlocktest.Persist(redlocktest.Always))},
+}
+
+func masters(count int, query string, options ...redlocktest.Option) func(*testing.T) deployment {
 	return func(t *testing.T) deployment {
-		d := deployment{servers: redlocktest.New(t, count, redlocktest.Processes()).Nodes()}
+		d := deployment{servers: redlocktest.New(t, count, append(options, redlocktest.Processes())...).Nodes()}
 		for _, server := range d.servers {
 			d.urls = append(d.urls, "redis://"+server.Addr()+query)
 		}

@@ -1,7 +1,7 @@
 package compatibility_test
 
 // A lock that is released before its MinHold has passed leaves a placeholder value. This tree adds a long-lived
-// placeholder to the node's list of long locks (locks above the MaxTTL), which no release up to 348839bf does.
+// placeholder to a list that no release reads. 28a1098c lists its own as a long lock, and earlier releases list none.
 
 import (
 	"testing"
@@ -15,39 +15,54 @@ import (
 
 const dailyJob = "daily"
 
-// Only a client of the release is running, so it must copy the placeholder to each restarted node.
-func testReleaseCopiesMinHold(t *testing.T, f fixture) {
-	old, current := f.leaveOneDayMinHold(t)
-	current.kill()
+// The release may perform any of the catch-ups, so this tree must copy the placeholder independently of them.
+func testRollingRestartDuringMinHold(t *testing.T, f fixture) {
+	old := f.startOldHolder(t, exclusive)
+	current := thisTree.start(t, Settings{URLs: f.urls})
+	f.leaveOneDayMinHold(t, current, keyspace.Placeholders)
 	for _, server := range f.servers {
 		restartEmptyAndWaitForVote(t, server)
 	}
 	old.requireRefused(exclusive, dailyJob)
-}
-
-// The earliest releases do not copy long locks. They must neither end the MinHold nor quarantine the node for a day.
-func testRestartDuringMinHold(t *testing.T, f fixture) {
-	old, current := f.leaveOneDayMinHold(t)
-	restartEmptyAndWaitForVote(t, f.servers[0])
-	old.requireRefused(exclusive, dailyJob)
 	current.requireRefused(exclusive, dailyJob)
 }
 
-// leaveOneDayMinHold starts an old and a current client. The current client locks dailyJob with a MinHold of one day
-// and unlocks it, which leaves a placeholder on every node.
-func (f fixture) leaveOneDayMinHold(t *testing.T) (old, current *process) {
+// One node is down and another restarts. Only the release is running, and it must not wait for the MinHold to end.
+func testReleaseIsNotBlockedByMinHold(t *testing.T, f fixture) {
+	old := f.startOldHolder(t, exclusive)
+	current := thisTree.start(t, Settings{URLs: f.urls})
+	f.leaveOneDayMinHold(t, current, keyspace.Placeholders)
+	current.kill()
+	f.servers[0].Kill()
+	require.NoError(t, f.servers[1].RestartEmpty())
+	old.mustLock(exclusive, "other")
+}
+
+func testStoredMinHold(t *testing.T, f fixture) {
+	old := f.startOldHolder(t, exclusive)
+	f.leaveOneDayMinHold(t, old, keyspace.LongLocks)
+	old.kill()
+	current := thisTree.start(t, Settings{URLs: f.urls})
+	for _, server := range f.servers[:2] {
+		restartEmptyAndWaitForVote(t, server)
+	}
+	current.requireRefused(exclusive, dailyJob)
+}
+
+// leaveOneDayMinHold makes a client lock dailyJob with a MinHold of one day and unlock it. It waits until every node
+// has the key of the list on which that client puts the placeholder.
+func (f fixture) leaveOneDayMinHold(t *testing.T, client *process, list string) {
 	t.Helper()
-	old = f.startOldHolder(t, exclusive)
-	current = thisTree.start(t, Settings{URLs: f.urls})
-	grant := current.mustLock(minHold(24*time.Hour), dailyJob)
+	grant := client.mustLock(minHold(24*time.Hour), dailyJob)
 	for _, server := range f.servers {
 		require.Eventually(t, hangTimeout, "the node has the lock", func() bool {
 			return server.Client().Get(t.Context(), findKey(t, server, dailyJob)).Val() == grant.Value
 		})
 	}
-	current.mustUnlock(dailyJob)
-	f.waitForLongLockLists(t, len(f.servers))
-	return old, current
+	client.mustUnlock(dailyJob)
+	for _, server := range f.servers {
+		require.Eventually(t, hangTimeout, "the node lists the placeholder", func() bool { return findKey(t, server, list) != "" })
+	}
 }
 
 func restartEmptyAndWaitForVote(t *testing.T, server *redlocktest.Node) {

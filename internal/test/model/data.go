@@ -26,12 +26,16 @@ type Data struct {
 	handed map[agentInQueue]handedKeys
 	// longLocks holds the expiry in ms of each listed value.
 	longLocks map[protocol.Entry]int64
+	// placeholders is like longLocks, for the placeholders of MinHolds.
+	placeholders map[protocol.Entry]int64
 	// tombstones holds the expiry in ms that each released long lock had. Unlike on a real node, there is no limit.
 	tombstones map[tombstone]int64
 	// notes is like ttls, for the TTLs of long locks.
 	notes map[int64]int64
 	// copier identifies the catch-up that may currently copy long locks to this node.
 	copier storedKey
+	// placeholderCopier is like copier, for placeholders.
+	placeholderCopier storedKey
 	// ttls maps each unlisted TTL that may exceed MaxTTL to the time until which it may be in use, both in ms.
 	ttls           map[int64]int64
 	epoch          epoch
@@ -61,7 +65,8 @@ func NewData() Data {
 		notes:     make(map[int64]int64),
 		longLocks: make(map[protocol.Entry]int64),
 
-		tombstones: make(map[tombstone]int64),
+		placeholders: make(map[protocol.Entry]int64),
+		tombstones:   make(map[tombstone]int64),
 	}
 }
 
@@ -74,6 +79,7 @@ func (d Data) Clone() Data {
 	c.ttls = maps.Clone(d.ttls)
 	c.notes = maps.Clone(d.notes)
 	c.longLocks = maps.Clone(d.longLocks)
+	c.placeholders = maps.Clone(d.placeholders)
 	c.tombstones = maps.Clone(d.tombstones)
 	c.queues = make(map[string]*queue, len(d.queues))
 	for key, q := range d.queues {

@@ -134,9 +134,9 @@ func (s *Server) status(abstention []any) []any {
 	maxTTL := s.Data.epoch.maxTTL
 	status := []any{maxTTL, boolResult(abstention == nil), s.longestTTL(maxTTL), s.longLockTTL()}
 	if abstention == nil {
-		return append(status, decimal(int64(s.Data.epoch.floor)))
+		return s.withPlaceholderFlag(append(status, decimal(int64(s.Data.epoch.floor))))
 	}
-	return append(status, abstention)
+	return s.withPlaceholderFlag(append(status, abstention))
 }
 
 // microsAfterAdmission returns the time in µs that lies the given ms after the start of the
@@ -240,7 +240,8 @@ func (s *Server) mark(rules *node.Rules) any {
 	top := max(s.highestCounter(), s.Data.epoch.floor)
 	ready := s.votes(rules)
 	maxTTL := s.Data.epoch.maxTTL
-	return []any{boolResult(ready), decimal(int64(top)), decimal(s.nowMicros()), maxTTL, s.longestTTL(maxTTL), s.longLockTTL()}
+	mark := []any{boolResult(ready), decimal(int64(top)), decimal(s.nowMicros()), maxTTL, s.longestTTL(maxTTL), s.longLockTTL()}
+	return s.withPlaceholderFlag(mark)
 }
 
 // settle completes a catch-up. If the quarantine is over, it sets the token floor and lets the server vote.
@@ -315,7 +316,7 @@ func (s *Server) survey(rules *node.Rules) any {
 		state = node.Keys
 	}
 	if ep.identity != "" {
-		return []any{s.Identity, string(state), decimal(s.nowMicros()), ep.maxTTL, s.longLockTTL()}
+		return s.withPlaceholderFlag([]any{s.Identity, string(state), decimal(s.nowMicros()), ep.maxTTL, s.longLockTTL()})
 	}
 	return []any{s.Identity, string(state), decimal(s.nowMicros())}
 }
@@ -348,5 +349,6 @@ func (s *Server) watch(rules *node.Rules, req protocol.Watch) any {
 		return abstention
 	}
 	s.keepFloor()
+	s.purgePlaceholders()
 	return s.status(abstention)
 }

@@ -103,6 +103,12 @@ func (s *Server) extend(rules *node.Rules, req protocol.Extend) any {
 		}
 	}
 	exceedsMaxTTL := rules.Guard && toMillis(req.TTL) > maxTTL
+	if req.Placeholder {
+		if exceedsMaxTTL {
+			s.listPlaceholder(protocol.Entry{Key: req.Key, Value: req.Value}, s.holderTimeLeft(req.Key, req.Value))
+		}
+		return resultYes
+	}
 	isLong := exceedsMaxTTL && !(holderMatches && s.isCoveredByQuarantine(req.Key, req.Value, req.TTL, maxTTL))
 	var abstention []any
 	if isLong || !holderMatches {
@@ -283,6 +289,7 @@ func (s *Server) force(req protocol.Force) any {
 	}
 	for _, value := range forced {
 		s.endLongLock(key, value, protocol.TombstoneOfForce)
+		s.endPlaceholder(protocol.Entry{Key: key, Value: value})
 		s.publish(node.Forced, key, value, 0, "")
 	}
 	if freesKey {

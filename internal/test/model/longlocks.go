@@ -98,18 +98,22 @@ func (s *Server) longLockTTL() int64 {
 // readLongLocks returns a page of the list, as readlong.lua does. The page boundaries may differ from the script's.
 func (s *Server) readLongLocks(rules *node.Rules, req protocol.ReadLongLocks) any {
 	after, _ := strconv.ParseInt(req.Cursor, 10, 64)
-	entries := s.entriesExpiringAfter(max(after, s.nowMillis()))
+	list := s.Data.longLocks
+	if req.Placeholders {
+		list = s.Data.placeholders
+	}
+	entries := entriesExpiringAfter(list, max(after, s.nowMillis()))
 	cursor := ""
 	if len(entries) >= protocol.LongLocksPerPage {
-		last := s.Data.longLocks[entries[protocol.LongLocksPerPage-1]]
-		entries = slices.DeleteFunc(entries, func(e protocol.Entry) bool { return s.Data.longLocks[e] > last })
+		last := list[entries[protocol.LongLocksPerPage-1]]
+		entries = slices.DeleteFunc(entries, func(e protocol.Entry) bool { return list[e] > last })
 		cursor = decimal(last)
 	}
 	locks := []any{}
 	for _, entry := range entries {
 		left := int64(0)
 		if s.isInUse(entry) {
-			left = s.Data.longLocks[entry] - s.nowMillis()
+			left = list[entry] - s.nowMillis()
 		}
 		locks = append(locks, entry.Key, entry.Value, left)
 	}
@@ -120,17 +124,17 @@ func (s *Server) readLongLocks(rules *node.Rules, req protocol.ReadLongLocks) an
 	return []any{boolResult(s.votes(rules)), data, cursor, locks}
 }
 
-// entriesExpiringAfter returns a part of the list, in the order of the sorted set.
-func (s *Server) entriesExpiringAfter(millis int64) []protocol.Entry {
+// entriesExpiringAfter returns a part of a list, in the order of the sorted set.
+func entriesExpiringAfter(list map[protocol.Entry]int64, millis int64) []protocol.Entry {
 	var entries []protocol.Entry
-	for entry, expires := range s.Data.longLocks {
+	for entry, expires := range list {
 		if expires > millis {
 			entries = append(entries, entry)
 		}
 	}
 	member := func(e protocol.Entry) string { return strconv.Itoa(len(e.Key)) + ":" + e.Key + e.Value }
 	slices.SortFunc(entries, func(a, b protocol.Entry) int {
-		return cmp.Or(cmp.Compare(s.Data.longLocks[a], s.Data.longLocks[b]), cmp.Compare(member(a), member(b)))
+		return cmp.Or(cmp.Compare(list[a], list[b]), cmp.Compare(member(a), member(b)))
 	})
 	return entries
 }
@@ -211,6 +215,10 @@ func (s *Server) copyLongLock(lock protocol.LongLock) {
 		return
 	case protocol.IsReader(lock.Value) && (!found || holder.value == protocol.ReadersMarker):
 		s.addReader(lock.Key, lock.Value, ttl)
+	case found && holder.value != lock.Value && s.holdsOnlyPlaceholders(lock.Key):
+		s.Del(lock.Key)
+		s.copyLongLock(lock)
+		return
 	case found && holder.value != lock.Value:
 		if !holdsSet(holder.value) {
 			s.Data.readers[lock.Key] = map[string]int64{holder.value: holder.expires}

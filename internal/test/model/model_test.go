@@ -234,6 +234,8 @@ func compareRandomRequests(t *testing.T, seed uint64, opCounts map[node.Op]int) 
 			resumeTwice(r, sender)
 		case 7, 8:
 			copyAfterRelease(r, sender)
+		case 9, 10, 11:
+			listAndCopyPlaceholder(r, sender)
 		}
 		batchSize := 1 + r.IntN(6)/4*r.IntN(8) // Simultaneous requests are often merged into one command.
 		for range batchSize {
@@ -266,6 +268,36 @@ func copyAfterRelease(r *rand.Rand, sender *node.Redis) {
 		end = protocol.Force{Key: lock.Key}.Request()
 	}
 	for _, req := range []node.Request{copyLock, end, copyLock, protocol.ReadLongLocks{}.Request()} {
+		sender.Send(req, func(node.Reply) {})
+		time.Sleep(tick)
+	}
+}
+
+// listAndCopyPlaceholder lists or copies a placeholder, and then copies it again after another request for its key.
+func listAndCopyPlaceholder(r *rand.Rand, sender *node.Redis) {
+	const left = 5995 * time.Millisecond
+	placeholder := protocol.LongLock{Entry: node.Entry{Key: "k0", Value: randomValue(r)}, Left: left}
+	copyPlaceholder := protocol.CopyPlaceholders{
+		Copier:       lockerIDs[r.IntN(2)],
+		Turn:         time.Duration(r.IntN(4)) * 95 * time.Millisecond,
+		Placeholders: []protocol.LongLock{placeholder},
+	}.Request()
+	copyLock := protocol.CopyLongLocks{
+		Copier:     lockerIDs[0],
+		Turn:       95 * time.Millisecond,
+		SurveyedAt: uint64(time.Now().UnixMicro()),
+		Locks:      []protocol.LongLock{{Entry: node.Entry{Key: "k0", Value: randomValue(r)}, Left: left}},
+	}.Request()
+	list := protocol.Extend{Key: "k0", Value: placeholder.Value, TTL: left, Placeholder: true}.Request()
+	force := protocol.Force{Key: "k0"}.Request()
+	for _, req := range []node.Request{
+		protocol.Acquire{Key: "k0", Value: placeholder.Value, TTL: 1995 * time.Millisecond}.Request(),
+		[]node.Request{list, copyPlaceholder}[r.IntN(2)],
+		[]node.Request{force, copyLock}[r.IntN(2)],
+		copyPlaceholder,
+		protocol.ReadLongLocks{Placeholders: true}.Request(),
+		protocol.Inspect{Key: "k0", ListsAll: true}.Request(),
+	} {
 		sender.Send(req, func(node.Reply) {})
 		time.Sleep(tick)
 	}

@@ -190,6 +190,8 @@ func (s *Server) Answer(rules *node.Rules, req *node.Request) any {
 		return s.readLongLocks(rules, protocol.ReadLongLocksOf(req))
 	case protocol.OpCopyLongLocks:
 		return s.copyLongLocks(rules, protocol.CopyLongLocksOf(req))
+	case protocol.OpCopyPlaceholders:
+		return s.copyPlaceholders(protocol.CopyPlaceholdersOf(req))
 	case protocol.OpFindTombstone:
 		return s.findTombstone(protocol.FindTombstoneOf(req))
 	case protocol.OpAdmit:

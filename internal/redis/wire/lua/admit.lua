@@ -70,4 +70,5 @@ if reason == 'new' or reason == 'evicted' then
 end
 -- This script runs whenever the eviction policy changes, because clients then connect again.
 set_ttls_expiry(ARGV[7])
-return report_status(check_vote(KEYS[1], ARGV[2], ARGV[7], true))
+local new_abstention, new_epoch = check_vote(KEYS[1], ARGV[2], ARGV[7], true)
+return report_status(new_abstention, new_epoch, has_placeholders())

@@ -44,6 +44,20 @@ local function add_to_barrier(key, value, ttl, holder, holder_left)
   redis.call('PEXPIRE', readers_key(key), lifetime)
 end
 
+-- holds_only_placeholders returns true if a key is taken, but only for MinHolds (R11).
+local function holds_only_placeholders(key, holder)
+  local values = {holder}
+  if holds_set(holder) then
+    values = redis.call('ZRANGEBYSCORE', readers_key(key), string.format('(%.0f', now_millis()), '+inf')
+  end
+  for _, value in ipairs(values) do
+    if not tonumber(redis.pcall('ZSCORE', placeholders_key, list_entry(key, value))) then
+      return false
+    end
+  end
+  return #values > 0
+end
+
 -- set_or_join puts a value into a key that may be taken. It returns false if it has left the key alone.
 local function set_or_join(key, value, ttl)
   local holder_left = redis.call('PTTL', key)
@@ -54,6 +68,10 @@ local function set_or_join(key, value, ttl)
   end
   if is_reader(value) and (not holder or holder == readers_marker) then
     add_reader(key, value, ttl, holder)
+  elseif holder and holder ~= value and holds_only_placeholders(key, holder) then
+    -- Nobody holds a placeholder. A barrier would refuse the renewals of the lock until the MinHold ends.
+    redis.call('DEL', key)
+    return set_or_join(key, value, ttl)
   elseif holder and holder ~= value then
     add_to_barrier(key, value, ttl, holder, holder_left)
   elseif holder_left < tonumber(ttl) then

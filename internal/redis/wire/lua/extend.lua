@@ -10,7 +10,8 @@
 -- ARGV[4]     the number of nodes
 -- ARGV[5]     the failover lag in ms, or '' for a node without replicas
 -- ARGV[6]     the eviction state; see evictions.lua
--- ARGV[7]     '1' if the TTL only reaches the end that the locks have already; see Check in package protocol
+-- ARGV[7]     '1' if the TTL only reaches the end that the locks have already; see Check in package protocol.
+--               'placeholder' to list placeholders instead of extending them (R11); else ''
 -- ARGV[8]     '1' if the locks come without the last three arguments; see ExtendMany in package protocol
 -- ARGV[9…]    for each lock: the holder's value, its TTL if ARGV[1] is '', the number of its counter,
 --               its token, and '1' to repair, which is ignored without the guard
@@ -85,6 +86,13 @@ local function extend(key, value, ttl, counter, token, repair)
   end
   local ttl_number = shared_ttl_number or tonumber(ttl)
   local exceeds_max_ttl = has_guard and ttl_number > max_ttl_number
+  if ARGV[7] == 'placeholder' then
+    -- No catch-up prunes a placeholder, so a node in quarantine may list it too.
+    if exceeds_max_ttl then
+      list_placeholder(key, value, left)
+    end
+    return 1
+  end
   local is_long = exceeds_max_ttl and not (left and is_covered_by_quarantine(key, value, ttl, max_ttl))
   abstention = (is_long or not left) and vote_once()
   if abstention and not is_check then

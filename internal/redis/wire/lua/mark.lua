@@ -5,8 +5,8 @@
 -- ARGV[1]     the number of nodes
 -- ARGV[2]     the eviction state; see evictions.lua
 -- Result      {1 if this node votes, its highest counter, the time in µs, MaxTTL, the longest
---               TTL of an unlisted lock here, that of a long lock or 0}, or the abstention that
---               check_voter returns
+--               TTL of an unlisted lock here, that of a long lock or 0}, and a final 1 if the node
+--               lists placeholders; or the abstention that check_voter returns
 
 local votes, epoch, abstention = check_voter(KEYS[1], KEYS[2], ARGV[1], ARGV[2])
 if abstention then
@@ -17,4 +17,8 @@ local highest = math.max(tonumber(top_counter[2] or 0), epoch and epoch.floor or
 local time = redis.call('TIME')
 local now = time[1] * 1000000 + time[2]
 local max_ttl = epoch and epoch.max_ttl or 0
-return {votes and 1 or 0, string.format('%.0f', highest), string.format('%.0f', now), max_ttl, report_ttls(max_ttl)}
+local longest_unlisted, longest_long = report_ttls(max_ttl)
+return {
+  votes and 1 or 0, string.format('%.0f', highest), string.format('%.0f', now),
+  max_ttl, longest_unlisted, longest_long, has_placeholders() and 1 or nil,
+}

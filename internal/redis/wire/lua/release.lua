@@ -116,7 +116,7 @@ for i, key in ipairs(has_long_locks and KEYS or {}) do
   -- The value of a failed Resume gets no tombstone. A node that has missed this release still holds the
   -- lock under that value, and the release of a catch-up would not restore the old one.
   local undoes_resume = ARGV[2 * i] ~= ''
-  local was_listed = remove_entry_of(key, value, not undoes_resume and released_mark or nil)
+  local was_listed = remove_entry_of(long_locks_key, key, value, not undoes_resume and released_mark or nil)
   if was_listed and replies[i] == 0 then
     queue_functions().leave_barrier(key, value)
   end

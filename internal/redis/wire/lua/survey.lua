@@ -10,7 +10,8 @@
 -- Result      {identity, state, the time in µs}, where state is one of:
 --             'replica': the node is not a master
 --             'valid': the node has an epoch, and votes for this client or lacks only its catch-up or its
---               replicas; its MaxTTL follows, and the longest TTL of a long lock here or 0
+--               replicas; its MaxTTL follows, the longest TTL of a long lock here or 0, and 1 if it lists
+--               placeholders
 --             'epoch': the node has an epoch, but may not vote for this client; the same follows
 --             'evicted': the node has no epoch, but may have evicted it
 --             'keys': the node has no epoch, but counters, or keys that may be locks
@@ -28,7 +29,7 @@ end
 if epoch or redis.call('EXISTS', KEYS[1]) == 1 then
   local valid = not abstention or reason == 'behind' or is_about_replicas(abstention) and epoch.floor
   local _, long_lock_ttl = report_ttls(0)
-  return {identity, valid and 'valid' or 'epoch', now, epoch and epoch.max_ttl or 0, long_lock_ttl}
+  return {identity, valid and 'valid' or 'epoch', now, epoch and epoch.max_ttl or 0, long_lock_ttl, has_placeholders() and 1 or nil}
 end
 if may_have_evicted_epoch(ARGV[4]) then
   return {identity, 'evicted', now}
@@ -46,6 +47,7 @@ local library_keys = {
   [received_key] = true,
   [ttls_key] = true,
   [long_locks_key] = true,
+  [placeholders_key] = true,
   [tombstones_key] = true,
   [namespace .. '${evictions_key}'] = true,
   [namespace .. '${witness_key}'] = true,

@@ -1,5 +1,5 @@
 -- This script checks whether a node votes (R9). Clients run it once a second, so it also removes the entries and
--- tombstones of long locks that have expired, and the entries of some that were deleted by hand.
+-- tombstones of long locks and placeholders that have expired, and the entries of some that were deleted by hand.
 --
 -- KEYS[1]     the epoch
 -- ARGV[1]     '1' if a missing epoch means that the node has lost its data
@@ -25,11 +25,18 @@ record_received_bytes(epoch.identity)
 -- An older client may have set the floor, and may also be the first to see the next restart. A failure is ignored,
 -- because a node that refuses writes must still report its status.
 keep_floor(epoch, redis.pcall)
-purge_expired(long_locks_key, 1000)
+-- Usually none of these sets exists, and one command shows that.
+if redis.pcall('EXISTS', long_locks_key, placeholders_key, tombstones_key) == 0 then
+  return report_status(abstention, epoch, false)
+end
 purge_expired(tombstones_key, 1000)
 -- With a witness the script sees no count, and a client notices an eviction only later.
-if not abstention and ARGV[2] ~= '' and list_exists() and sees_eviction_count() then
-  -- A failure is ignored, because the user may lack the right to the library's other keys.
-  pcall(list_checks().unlist_deleted_locks)
+local checks_lists = not abstention and ARGV[2] ~= '' and sees_eviction_count()
+for _, list_key in ipairs({long_locks_key, placeholders_key}) do
+  purge_expired(list_key, 1000)
+  if checks_lists then
+    -- A failure is ignored, because the user may lack the right to the library's other keys.
+    pcall(list_checks().unlist_deleted_locks, list_key)
+  end
 end
-return report_status(abstention, epoch)
+return report_status(abstention, epoch, has_placeholders())

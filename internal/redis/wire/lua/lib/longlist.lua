@@ -7,6 +7,9 @@
 
 local long_locks_key = namespace .. '${long_locks_key}'
 
+-- The placeholders of MinHolds have a list of their own in the same format; see placeholders.lua.
+local placeholders_key = namespace .. '${placeholders_key}'
+
 -- list_entry returns the entry for a value in a key. It begins with the key's length, because both may
 -- contain any character.
 local function list_entry(key, value)
@@ -30,16 +33,16 @@ local function tombstone_of(entry)
   return redis.sha1hex(entry)
 end
 
--- remove_entry_of removes a value from the list, and returns true if it was listed. Unless mark is nil, the
+-- remove_entry_of removes a value from a list, and returns true if it was listed. Unless mark is nil, the
 -- value then gets a tombstone with that mark, which lasts until the value would have expired. This uses pcall,
 -- because some users have no right to the library's keys.
-local function remove_entry_of(key, value, mark)
+local function remove_entry_of(list_key, key, value, mark)
   local entry = list_entry(key, value)
-  local expires_at = redis.pcall('ZSCORE', long_locks_key, entry)
+  local expires_at = redis.pcall('ZSCORE', list_key, entry)
   if not tonumber(expires_at) then
     return false
   end
-  redis.pcall('ZREM', long_locks_key, entry)
+  redis.pcall('ZREM', list_key, entry)
   if not mark then
     return true
   end

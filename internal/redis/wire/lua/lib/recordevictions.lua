@@ -5,8 +5,9 @@
 local function record_evictions(eviction, is_reason)
   local count = evicted_keys()
   -- After a restart without the policy, only the record shows that listed locks may have been evicted (R19).
-  local has_long_locks = redis.pcall('EXISTS', namespace .. '${long_locks_key}') == 1
-  local needs_record = is_reason or eviction ~= '' or count ~= '0' or has_long_locks and may_have_evicted(eviction)
+  local has_lists = redis.pcall('EXISTS', namespace .. '${long_locks_key}') == 1
+    or redis.pcall('EXISTS', namespace .. '${placeholders_key}') == 1
+  local needs_record = is_reason or eviction ~= '' or count ~= '0' or has_lists and may_have_evicted(eviction)
   if not needs_record then
     redis.call('DEL', namespace .. '${evictions_key}')
     return

@@ -14,7 +14,7 @@ end
 -- unlist_long_lock removes a value from the list of long locks, if it is there. With a mark it leaves a
 -- tombstone; see longlist.lua. Leave that out for a value that may be held on other nodes.
 local function unlist_long_lock(key, value, tombstone_mark)
-  if remove_entry_of(key, value, tombstone_mark) then
+  if remove_entry_of(long_locks_key, key, value, tombstone_mark) then
     leave_barrier(key, value)
   end
 end

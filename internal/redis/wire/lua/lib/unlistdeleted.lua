@@ -7,23 +7,23 @@ local entries_per_check = 10
 
 -- pick_first_rank returns where the entries to check begin. Each client checks a few once a second, so that a long
 -- list costs no more than a short one. The ACL line has no right to count the entries, so the size is found by doubling.
-local function pick_first_rank()
+local function pick_first_rank(list_key)
   local size = entries_per_check
-  while redis.call('ZREVRANGE', long_locks_key, size, size)[1] do
+  while redis.call('ZREVRANGE', list_key, size, size)[1] do
     size = 2 * size
   end
   local pages = size / entries_per_check
   return math.floor(now_millis() / 1000) % pages * entries_per_check
 end
 
-local function unlist_deleted_locks()
-  local first = pick_first_rank()
-  for _, entry in ipairs(redis.call('ZREVRANGE', long_locks_key, first, first + entries_per_check - 1)) do
+local function unlist_deleted_locks(list_key)
+  local first = pick_first_rank(list_key)
+  for _, entry in ipairs(redis.call('ZREVRANGE', list_key, first, first + entries_per_check - 1)) do
     local key, value = split_entry(entry)
     -- The user may lack the right to another client's key. That entry stays.
     local holder = redis.pcall('GET', key)
     if not holder or type(holder) == 'string' and not is_in_use(key, value, holder) then
-      redis.call('ZREM', long_locks_key, entry)
+      redis.call('ZREM', list_key, entry)
     end
   end
 end

@@ -1,0 +1,136 @@
+package fleet
+
+import (
+	"strconv"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/require"
+	"github.com/quorumlock/redlock/node"
+)
+
+const dailyJob = "daily"
+
+// leavePlaceholder stores and lists the placeholder of a one-day MinHold on each node.
+func leavePlaceholder(key string, nodes ...*modelNode) {
+	const day = 24 * time.Hour
+	for _, n := range nodes {
+		n.Put(key, "ended", day)
+		n.execute(protocol.Extend{Key: key, Value: "ended", TTL: day, Placeholder: true}.Request())
+	}
+}
+
+func (n *modelNode) hasPlaceholder(key string) bool {
+	value, _ := n.Get(key)
+	return value == "ended"
+}
+
+// unresponsiveNode times out on every request.
+type unresponsiveNode struct{}
+
+func (unresponsiveNode) Addr() string { return "unresponsive" }
+
+func (unresponsiveNode) Send(_ node.Request, done func(node.Reply)) { done(timedOut) }
+
+func TestPlaceholderIsCopiedAndNodeVotesWhileAnotherIsDown(t *testing.T) {
+	runWithModelNodes(t, func(t *testing.T, admin *Admin, nodes []*modelNode) {
+		leavePlaceholder(dailyJob, nodes...)
+		admin.group.Nodes[2] = unresponsiveNode{}
+		nodes[0].restartEmpty()
+		time.Sleep(quarantine)
+		<-admin.CatchUp(0)
+		require.Equal(t, "votes", nodes[0].votes(), true)
+		require.Equal(t, "has the placeholder", nodes[0].hasPlaceholder(dailyJob), true)
+	})
+}
+
+// An older client may perform the catch-up, and copies no placeholders.
+func TestPlaceholdersAreCopiedOnceDuringEachQuarantine(t *testing.T) {
+	runWithModelNodes(t, func(t *testing.T, admin *Admin, nodes []*modelNode) {
+		leavePlaceholder(dailyJob, nodes...)
+		for range 2 {
+			nodes[0].restartEmpty()
+			reads := 0
+			nodes[1].beforePage(2, func() { reads++ })
+			for range 5 {
+				<-admin.CatchUp(0)
+				time.Sleep(time.Second)
+			}
+			require.Equal(t, "has the placeholder", nodes[0].hasPlaceholder(dailyJob), true)
+			require.Equal(t, "repeated readings", reads, 0)
+			time.Sleep(quarantine)
+		}
+	})
+}
+
+func TestPlaceholderIsCopiedBeforeTheVoteIfItsKeyWasTakenAtFirst(t *testing.T) {
+	runWithModelNodes(t, func(t *testing.T, admin *Admin, nodes []*modelNode) {
+		leavePlaceholder(dailyJob, nodes[1])
+		nodes[0].Put(dailyJob, "from a snapshot", quarantine/2)
+		nodes[0].restartWithData()
+		time.Sleep(time.Second)
+		<-admin.CatchUp(0)
+		time.Sleep(quarantine - time.Second)
+		nodes[1].beforePage(1, func() { time.Sleep(admin.group.Settings.NodeTimeout / 2) })
+		<-admin.CatchUp(0)
+		require.Equal(t, "has the placeholder", nodes[0].hasPlaceholder(dailyJob), true)
+	})
+}
+
+func TestSlowCopyOfPlaceholdersContinuesAfterTheVote(t *testing.T) {
+	runWithModelNodes(t, func(t *testing.T, admin *Admin, nodes []*modelNode) {
+		const count = 2 * protocol.LongLocksPerPage
+		for i := range count {
+			leavePlaceholder(strconv.Itoa(i), nodes[1])
+			time.Sleep(time.Millisecond) // Entries with the same expiry would share a page.
+		}
+		nodes[0].restartEmpty()
+		time.Sleep(quarantine)
+		nodes[1].beforePage(2, func() { time.Sleep(time.Second) })
+		began := time.Now()
+		<-admin.CatchUp(0)
+		require.Equal(t, "delay", time.Since(began), admin.group.Settings.NodeTimeout)
+		require.Equal(t, "votes", nodes[0].votes(), true)
+		admin.Wait()
+		require.Equal(t, "placeholders", len(nodes[0].Held("")), count)
+	})
+}
+
+func TestCopyOfPlaceholdersWaitsBrieflyForItsTurn(t *testing.T) {
+	runWithModelNodes(t, func(t *testing.T, admin *Admin, nodes []*modelNode) {
+		leavePlaceholder(dailyJob, nodes...)
+		nodes[0].restartEmpty()
+		time.Sleep(quarantine)
+		nodes[0].execute(protocol.CopyPlaceholders{Copier: "other", Turn: admin.group.Settings.NodeTimeout / 2}.Request())
+		<-admin.CatchUp(0)
+		require.Equal(t, "has the placeholder", nodes[0].hasPlaceholder(dailyJob), true)
+	})
+}
+
+func TestCatchUpFinishesTheForceUnlockOfAPlaceholder(t *testing.T) {
+	runWithModelNodes(t, func(t *testing.T, admin *Admin, nodes []*modelNode) {
+		leavePlaceholder(dailyJob, nodes...)
+		for _, n := range nodes[1:] {
+			n.execute(protocol.Force{Key: dailyJob}.Request())
+		}
+		nodes[0].restartWithData()
+		<-admin.CatchUp(0)
+		synctest.Wait()
+		require.Equal(t, "has the placeholder", nodes[0].hasPlaceholder(dailyJob), false)
+	})
+}
+
+func TestForceBootstrapAcceptsAndCopiesPlaceholders(t *testing.T) {
+	runWithModelNodes(t, func(t *testing.T, admin *Admin, nodes []*modelNode) {
+		leavePlaceholder(dailyJob, nodes...)
+		nodes[0].restartEmpty()
+		nodes[1].restartEmpty()
+		nodes[2].restartWithData()
+		require.NoError(t, ForceBootstrap(t.Context(), admin))
+		for _, n := range nodes {
+			require.Equal(t, "has the placeholder", n.hasPlaceholder(dailyJob), true)
+		}
+	})
+}

@@ -1,0 +1,68 @@
+-- This script sets the placeholders of MinHolds on a node that may have lost them (R11). It only takes keys that are
+-- free or shared, so it displaces no lock, and is safe whether or not the node votes. Clients take turns at this, only to
+-- save work. The turn is not that of copylong.lua, for which the node's vote waits.
+--
+-- KEYS[1…n]   the keys of the placeholders
+-- KEYS[n+1]   the epoch, which only tells a cluster or a proxy where the script belongs
+-- ARGV[1]     a random text that names this copy
+-- ARGV[2]     for how many ms its turn lasts from now, or 0 to end the turn
+-- ARGV[3]     the eviction state; see evictions.lua
+-- ARGV[4…]    for each placeholder: its value, the ms that it has left, and the number of its key's counter
+-- Result      1 if it is done; 0 if it is another copy's turn
+
+local copier_key = namespace .. '${placeholder_turn}'
+local copier = redis.call('GET', copier_key)
+if copier and copier ~= ARGV[1] then
+  return 0
+elseif ARGV[2] == '0' then
+  redis.call('DEL', copier_key)
+  return 1
+end
+allow_writes_when_full(copier_key)
+redis.call('SET', copier_key, ARGV[1], 'PX', ARGV[2])
+
+local restores_listed = may_have_evicted(ARGV[3])
+
+-- needs_copy returns false if this node has the placeholder already, or knows that it was removed.
+local function needs_copy(key, value)
+  local entry = list_entry(key, value)
+  -- An entry without its key shows a removal that has left no tombstone, such as the ForceUnlock of an older client.
+  if not restores_listed and redis.call('ZSCORE', placeholders_key, entry) then
+    return false
+  end
+  local forced_until = redis.call('ZSCORE', tombstones_key, tombstone_of(entry) .. forced_mark)
+  return tonumber(forced_until or 0) < now_millis()
+end
+
+-- advance_counter does what the first reader of a key must. Readers that join it share the counter as their token, which
+-- must not be the token of an earlier writer (R15). They do not share a counter that is missing.
+local function advance_counter(member)
+  local counters = namespace .. '${counters_key}'
+  local token = redis.call('ZSCORE', counters, member)
+  if token then
+    redis.call('ZADD', counters, string.format('%.0f', token + 1), member)
+  end
+end
+
+local function copy(key, value, ttl, counter)
+  local holder = redis.pcall('GET', key)
+  if not holder and is_reader(value) then
+    advance_counter(counter)
+    add_reader(key, value, ttl, holder)
+  elseif not holder then
+    redis.call('SET', key, value, 'PX', ttl)
+  elseif holder == readers_marker and is_reader(value) then
+    add_reader(key, value, ttl, holder)
+  elseif holder ~= value then
+    return
+  end
+  list_placeholder(key, value, ttl)
+end
+
+for i = 1, #KEYS - 1 do
+  local value = ARGV[3 * i + 1]
+  if needs_copy(KEYS[i], value) then
+    copy(KEYS[i], value, ARGV[3 * i + 2], ARGV[3 * i + 3])
+  end
+end
+return 1

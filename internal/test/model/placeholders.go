@@ -1,0 +1,89 @@
+package model
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/quorumlock/redlock/internal/protocol"
+)
+
+// listPlaceholder mirrors list_placeholder in placeholders.lua.
+func (s *Server) listPlaceholder(entry protocol.Entry, ttl int64) {
+	if !s.listsPlaceholder(entry) {
+		s.Data.placeholders[entry] = s.nowMillis() + ttl
+	}
+}
+
+func (s *Server) listsPlaceholder(entry protocol.Entry) bool {
+	_, isListed := s.Data.placeholders[entry]
+	return isListed
+}
+
+// endPlaceholder replaces the entry of a placeholder by a tombstone, as force.lua does.
+func (s *Server) endPlaceholder(entry protocol.Entry) {
+	if s.listsPlaceholder(entry) {
+		s.Data.tombstones[tombstone{Entry: entry, kind: protocol.TombstoneOfForce}] = s.Data.placeholders[entry]
+		delete(s.Data.placeholders, entry)
+	}
+}
+
+// purgePlaceholders removes the expired entries, as watch.lua does.
+func (s *Server) purgePlaceholders() {
+	maps.DeleteFunc(s.Data.placeholders, func(_ protocol.Entry, expires int64) bool { return expires < s.nowMillis() })
+}
+
+// withPlaceholderFlag ends the result of a script with a 1 if the server lists placeholders.
+func (s *Server) withPlaceholderFlag(result []any) []any {
+	if len(s.Data.placeholders) == 0 {
+		return result
+	}
+	return append(result, resultYes)
+}
+
+// holdsOnlyPlaceholders mirrors holds_only_placeholders in copylong.lua.
+func (s *Server) holdsOnlyPlaceholders(key string) bool {
+	holder, _ := s.lookup(key)
+	values := []any{holder.value}
+	if holdsSet(holder.value) {
+		values = s.readersOf(key)
+	}
+	isLock := func(value any) bool { return !s.listsPlaceholder(protocol.Entry{Key: key, Value: value.(string)}) }
+	return len(values) > 0 && !slices.ContainsFunc(values, isLock)
+}
+
+// copyPlaceholders mirrors copyplaceholders.lua.
+func (s *Server) copyPlaceholders(req protocol.CopyPlaceholders) any {
+	copier := &s.Data.placeholderCopier
+	switch {
+	case s.nowMillis() <= copier.expires && copier.value != req.Copier:
+		return resultNo
+	case req.Turn == 0:
+		*copier = storedKey{}
+		return resultYes
+	}
+	*copier = storedKey{value: req.Copier, expires: s.nowMillis() + toMillis(req.Turn)}
+	for _, placeholder := range req.Placeholders {
+		wasForced := s.Data.tombstones[tombstone{Entry: placeholder.Entry, kind: protocol.TombstoneOfForce}] >= s.nowMillis()
+		if !wasForced && !s.listsPlaceholder(placeholder.Entry) {
+			s.copyPlaceholder(placeholder)
+		}
+	}
+	return resultYes
+}
+
+func (s *Server) copyPlaceholder(placeholder protocol.LongLock) {
+	holder, found := s.lookup(placeholder.Key)
+	isReader := protocol.IsReader(placeholder.Value)
+	if counter := s.Counter(placeholder.Key); isReader && !found && counter > 0 {
+		s.SetCounter(placeholder.Key, counter+1)
+	}
+	switch {
+	case isReader && (!found || holder.value == protocol.ReadersMarker):
+		s.addReader(placeholder.Key, placeholder.Value, toMillis(placeholder.Left))
+	case !found:
+		s.set(placeholder.Key, placeholder.Value, placeholder.Left)
+	case holder.value != placeholder.Value:
+		return
+	}
+	s.listPlaceholder(placeholder.Entry, toMillis(placeholder.Left))
+}
