@@ -60,10 +60,12 @@ func MaxHold(d time.Duration) LockOption {
 //   - A multi-lock fails to acquire all of its locks.
 //
 // If the remaining time exceeds the MaxTTL (10 s by default), Unlock uses a second round trip to register the
-// reservation in the same way as a long [Lease]. Restarted nodes then receive a copy from the other nodes, so the
-// reservation survives a rolling restart without persistence. It is lost if all nodes lose their data. This protection
-// requires the restart guard and a quorum at the time of the release. A release that is retried after an outage or
-// failover still creates the reservation, but restarts can remove it early.
+// reservation. Clients then copy it to restarted nodes, so it survives a rolling restart without persistence. This
+// protection requires the restart guard and a quorum at the time of the release. A release that is retried after an
+// outage or failover still creates the reservation, but restarts can remove it early.
+//
+// Unlike a long [Lease], a reservation never keeps a restarted node from voting. It can therefore end early if a node
+// loses its data and gets no copy, because no responding node has the reservation or no running client may access its key.
 //
 // Releasing a multi-lock may reveal that one of its locks was lost. In that case, the multi-lock's Unlock method frees
 // all of its locks immediately, whereas [Locker.Close] leaves the other locks reserved until d has elapsed.
