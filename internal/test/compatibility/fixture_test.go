@@ -62,7 +62,8 @@ var (
 
 // persistentTopologies keep their data when they restart.
 var persistentTopologies = []topology{
-	{"one master", "", masters(1, "", redlocktest.Persist(redlocktest.Always))},
+	// Earlier releases compute the floor of a single node from its clock alone.
+	{"one master", "85c2d61", masters(1, "", redlocktest.Persist(redlocktest.Always))},
 	{"three masters", "", masters(3, "", redlocktest.Persist(redlocktest.Always))},
 }
 
