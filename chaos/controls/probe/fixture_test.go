@@ -88,6 +88,10 @@ func (f *fixture) run(schedule func(*fixture), controlActive bool) []check.Findi
 		// Bootstrap sets the token floor a minute ahead of the clocks. Lowering the floor simulates an older
 		// fleet, in which the clocks of the clients determine the tokens.
 		f.shiftEpoch(epochTokenFloor, -time.Minute.Microseconds(), allNodes...)
+		for _, n := range allNodes {
+			// The periodic check stores the lowered floor here again.
+			f.RequireNoError(f.db(n).ZRem(f.Ctx, keyspace.Counters, keyspace.FloorMember).Err())
+		}
 		schedule(f)
 	})
 	if err != nil {
