@@ -155,7 +155,7 @@ func TestInvalidNamesAndOptions(t *testing.T) {
 		for _, n := range []int{0, -1, 6} {
 			requireConfigErrors(multilock.Permits(locker.Semaphore("pool", 5), n), nil, "of 5 permits")
 		}
-		t.assertTrue(len(a.Keys("*")) == 2, "want only the epoch and identity keys: %v", a.Keys("*"))
+		t.assertTrue(len(a.Keys("*")) == 3, "want only the epoch, the identity and the counters: %v", a.Keys("*"))
 		t.mustUnlock(t.mustLock(multilock.Join(on(locker, "a"), on(b.locker, "a"), on(sameNodes, "b"))))
 	})
 }
