@@ -103,16 +103,24 @@ func (r *clientReview) probe(client redis.UniversalClient) (single, pipelined us
 	}
 	pipelined = userclient.ProbePipeline(client, r.settings.NodeTimeout)
 	if pipelined.Panic != nil {
-		// The hook may only reject keys that lack the application's prefix, which the Locker's own keys have.
-		pipelined.Panic = userclient.PanicOnKey(client, r.settings.NodeTimeout, r.settings.Keys.Key(userclient.SampleKey))
+		pipelined.Panic = userclient.PanicOnPipelinedKey(client, r.settings.NodeTimeout, r.sampleKeyInNamespace())
 	}
 	return single, pipelined
+}
+
+// sampleKeyInNamespace returns a key for probing a hook that may only reject keys without the application's prefix. It
+// omits the key prefix, because the library's own records have only the namespace.
+func (r *clientReview) sampleKeyInNamespace() string {
+	return string(r.settings.Keys.Namespace) + userclient.SampleKey
 }
 
 // probeCommand warns if the result may be incomplete. Every reviewed client passes through it.
 func (r *clientReview) probeCommand(client redis.UniversalClient) userclient.Probe {
 	r.warn(userclient.CheckFields(client))
 	single := userclient.ProbeCommand(client, r.settings.NodeTimeout)
+	if single.Panic != nil {
+		single.Panic = userclient.PanicOnKey(client, r.settings.NodeTimeout, r.sampleKeyInNamespace())
+	}
 	if single.Panic != nil && !r.settings.SkipsHooks {
 		r.warn(fmt.Errorf("%w: the Locker does not apply that hook to its keys, so if the hook adds a key prefix, "+
 			"add the same prefix to your lock names", single.Panic))

@@ -173,8 +173,12 @@ func TestHookMayRejectKeysOutsideTheNamespace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		clients := newClients(t, newFleet(t), requiresPrefix)
 		assertNewFails(t, "foreign key", clients)
-		locker := newLocker(t, clients, redlock.WithNamespace("prod:"))
+		// The library's own records lack the key prefix, so the hook would panic in the background.
+		assertNewFails(t, "foreign key", clients, redlock.WithKeyPrefix("prod:"))
+		var log logBuffer
+		locker := newLocker(t, clients, redlock.WithNamespace("prod:"), log.option())
 		require.NoError(t, locker.Do(t.Context(), "job", doNothing))
+		log.assertCount(t, 0, "does not apply that hook")
 	})
 }
 

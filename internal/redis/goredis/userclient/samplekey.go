@@ -55,8 +55,13 @@ func ProbePipeline(client redis.UniversalClient, timeout time.Duration) Probe {
 	return probePipelined(client, timeout, SampleKey)
 }
 
-// PanicOnKey returns the panic of a hook for a pipeline that has a script with this key.
+// PanicOnKey returns the panic of a hook for a single script with this key.
 func PanicOnKey(client redis.UniversalClient, timeout time.Duration, key string) error {
+	return probeSingle(client, timeout, newScript(key)).Panic
+}
+
+// PanicOnPipelinedKey returns the panic of a hook for a pipeline that has a script with this key.
+func PanicOnPipelinedKey(client redis.UniversalClient, timeout time.Duration, key string) error {
 	return probePipelined(client, timeout, key).Panic
 }
 
