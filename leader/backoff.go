@@ -6,6 +6,10 @@ import (
 )
 
 const (
+	// maxShortTerm limits what counts as a short term. Longer terms cause only a few elections a second, and may be those
+	// of a healthy leader that resigns after each batch of work.
+	maxShortTerm = 250 * time.Millisecond
+
 	// firstBackoff is the longest pause after the second short term in a row. The first is not followed by a pause,
 	// because a single resignation is no sign of an outage.
 	firstBackoff = time.Second

@@ -44,12 +44,12 @@ func TestBackoffGrowsWithShortTermsAndEndsWithALongTerm(t *testing.T) {
 		for i, step := range []struct{ term, longestPause time.Duration }{
 			{0, 0},
 			{0, time.Second},
-			{time.Second - 1, 2 * time.Second},
+			{250*time.Millisecond - 1, 2 * time.Second},
 			{0, 4 * time.Second},
 			{0, 8 * time.Second},
 			{0, longestBackoff},
 			{0, longestBackoff},
-			{time.Second, 0},
+			{250 * time.Millisecond, 0},
 			{0, 0},
 			{0, time.Second},
 		} {

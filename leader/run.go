@@ -34,8 +34,8 @@ var ErrStillWorking = errors.New("leader: its term is over, and OnStartedLeading
 // again as soon as OnStartedLeading has returned.
 //
 // If the candidate resigns from two or more short terms in a row, as during a database outage, Run backs off before it
-// campaigns again. A term is short if it ends, and OnStartedLeading returns, within one second (or a tenth of the TTL,
-// if that is less). The pause is 0.5 to 1 s at first, and doubles up to 5 to 10 s. A longer term resets it, as does a
+// campaigns again. A term is short if it ends, and OnStartedLeading returns, within 250 ms (or a tenth of the TTL, if
+// that is less). The pause is 0.5 to 1 s at first, and doubles up to 5 to 10 s. A longer term resets it, as does a
 // minute without a term. During the pause, the candidate neither holds the lock nor waits for it, so other candidates
 // are not delayed. Cancelling ctx ends the pause immediately.
 //
@@ -94,7 +94,7 @@ func (e *Election) run(ctx context.Context, c Callbacks, policy drainPolicy) err
 		})
 	}
 	group := opaque.Pointer(e.locker).Acquirer().Group
-	pauses := backoff{minLongTerm: group.Settings.Heartbeat()}
+	pauses := backoff{minLongTerm: min(maxShortTerm, group.Settings.Heartbeat())}
 	for ctx.Err() == nil {
 		term, err := e.Campaign(ctx)
 		switch {
