@@ -178,3 +178,19 @@ func TestSubscriptionsRecoverDuringARound(t *testing.T) {
 		c.unlockAndAssertClean(other, stolen)
 	})
 }
+
+// Node 2 never had the lease, and the message of node 0 is lost. The message of node 1 alone does not prove the loss.
+func TestForceUnlockThatOnlyOneNodeAnnouncesIsNoticed(t *testing.T) {
+	embeddedNodes(3, redlock.WithRevocation()).run(t, func(c *client) {
+		other := c.holdOtherLock()
+		defer c.unlock(other)
+		c.setLinks(refuseConnections, 2)
+		lease := c.mustAcquire(blockingLock, redlock.Lease(defaultTTL))
+		c.setLinks(healthy, 2)
+		time.Sleep(sec)
+		c.setLinks(dropMessages, 0)
+		c.newClient().steal("x", tryLock)
+		time.Sleep(100 * ms)
+		c.assertErrorIs(lease.Err(), redlock.ErrLost)
+	})
+}

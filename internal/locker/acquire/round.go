@@ -51,7 +51,7 @@ func (c *call) roundWithCatchUp(targets []target) (err error) {
 // request for all the locks, so they succeed or fail together. Afterwards each is an ordinary, separate lock.
 //
 // If a ForceUnlock deletes a value just after the nodes have granted it, round asks again, because only the nodes know
-// whether the lock is now free or held. A Resume has nothing left to take over, and fails.
+// whether the lock is now free or held. A round that replaces a value is not repeated, because the old value is gone.
 //
 // The error is a *claim.Refusal, errOverloaded, ErrWaitOver, ErrClosed, ErrConfig, or the error of ctx.
 func (c *call) round(targets []target) error {

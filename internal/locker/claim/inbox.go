@@ -2,6 +2,7 @@ package claim
 
 import (
 	"errors"
+	"slices"
 	"sync"
 
 	"github.com/quorumlock/redlock/internal/locker/broadcast"
@@ -17,6 +18,8 @@ var ErrRevoked = errors.New("the lock was forcibly released")
 type Holder interface {
 	// Lose ends the lock as lost, for the given reason.
 	Lose(reason error)
+	// SuspectRevocation says that some nodes have announced a ForceUnlock, but too few to prove that the lock is lost.
+	SuspectRevocation()
 }
 
 // inbox keeps the messages that the nodes have published about one lock value. The mutex of its Claim guards it.
@@ -83,8 +86,8 @@ func (c *Claim) ListenLocked(holder Holder) {
 		return
 	}
 	c.inbox.holder = holder
-	if c.inbox.isRevokedLocked() {
-		go holder.Lose(ErrRevoked) // Lose needs the mutex that the caller holds.
+	if slices.ContainsFunc(c.inbox.reportsByNode, func(r nodeReport) bool { return r.forceUnlocked }) {
+		go c.inbox.reportForceUnlock() // That needs the mutex that the caller holds.
 	}
 }
 
@@ -137,13 +140,26 @@ func (in *inbox) HandleMessage(i int, message node.Message) (used bool) {
 	case node.Forced:
 		in.reportsByNode[i].forceUnlocked = true
 	}
-	revoked := message.Kind == node.Forced && in.isRevokedLocked()
-	holder := in.holder
 	c.mu.Unlock()
-	if revoked && holder != nil {
-		holder.Lose(ErrRevoked)
+	if message.Kind == node.Forced {
+		in.reportForceUnlock()
 	}
 	return true
+}
+
+// reportForceUnlock tells the holder, if there is one yet, that a node has deleted the value.
+func (in *inbox) reportForceUnlock() {
+	in.claim.mu.Lock()
+	isRevoked := in.isRevokedLocked()
+	holder := in.holder
+	in.claim.mu.Unlock()
+	switch {
+	case holder == nil:
+	case isRevoked:
+		holder.Lose(ErrRevoked)
+	default:
+		holder.SuspectRevocation()
+	}
 }
 
 // detachedValue takes the place of the inbox of a lock that was handed over and then detached.

@@ -22,6 +22,8 @@ type lossCounter struct{ losses int }
 
 func (c *lossCounter) Lose(error) { c.losses++ }
 
+func (*lossCounter) SuspectRevocation() {}
+
 // claimFromTwoOfThreeHandoffs returns a claim for x that the first two of three nodes have handed over.
 func (f *fixture) claimFromTwoOfThreeHandoffs(ttl time.Duration) *claim.Claim {
 	reported := waiting.NodeGrant{MessageReceived: true, Token: 7, Next: "first"}

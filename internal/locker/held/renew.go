@@ -16,6 +16,9 @@ type renewalState struct {
 	// stopsAt is when MaxHold stops renewal, on the Locker's clock. It is zero without that option, and never changes.
 	stopsAt time.Time
 
+	// revocationCheckAt is when the lock is checked because some nodes have announced a ForceUnlock, or zero.
+	revocationCheckAt time.Time
+
 	// inFlight is the renewal that is in flight, or nil.
 	inFlight *claim.Bid
 
@@ -95,10 +98,8 @@ func (l *Lock) scheduleExpiryAndRenewalLocked(roundStart, now time.Time) {
 	if l.renewal.repairIsBlocked {
 		l.scheduleRepairLocked()
 	}
-	// This comes last, because the steps above may have undone a concurrent CheckForMissedRevocations.
-	if t.mayHaveMissedRevocation(roundStart) {
-		t.renewals.SetNoLaterThan(&l.renewal.entry, now)
-	}
+	// This comes last, because the steps above may have undone a check that was scheduled during the round.
+	l.scheduleRevocationCheckLocked(roundStart, now)
 }
 
 // renewalInterval returns slightly less than a third of the TTL. A node that misses two renewals must receive the third

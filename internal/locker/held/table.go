@@ -170,33 +170,6 @@ func (t *Table) StopTimers() {
 	t.expiries.Stop()
 }
 
-// CheckForMissedRevocations renews all locks soon if the Locker has WithRevocation. It is called when the Locker's
-// subscriptions to the nodes begin to work. The message about an earlier ForceUnlock was missed, so only a renewal
-// can show that a key is gone.
-func (t *Table) CheckForMissedRevocations() {
-	if !t.group.Settings.Revocation {
-		return
-	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.subscribedAt = t.group.Clock.Now()
-	for _, l := range t.locksByValue {
-		t.renewals.SetNoLaterThan(&l.renewal.entry, t.subscribedAt)
-	}
-}
-
-// mayHaveMissedRevocation reports whether the subscriptions began to work only after a round had started.
-// CheckForMissedRevocations cannot renew a lock that is being acquired, renewed or downgraded, and the replies to that
-// round may be older than a ForceUnlock.
-func (t *Table) mayHaveMissedRevocation(roundStart time.Time) bool {
-	if !t.group.Settings.Revocation {
-		return false
-	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return roundStart.Before(t.subscribedAt)
-}
-
 // queueLoss adds a lock to t.lostLocksToProcess, and starts the goroutine processLosses unless it is running.
 func (t *Table) queueLoss(l *Lock) {
 	t.mu.Lock()

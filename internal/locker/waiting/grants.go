@@ -64,7 +64,7 @@ type NodeGrant struct {
 	otherLockersFirstTicket uint64
 }
 
-// IsVote reports whether the node's message counts toward the majority that the validity of the Grant rests on.
+// IsVote reports whether the node's message is among the newest messages, which determine the validity of the Grant.
 func (n NodeGrant) IsVote() bool { return n.MessageReceived && !n.isTooOld }
 
 // trackedGrant tracks a key that was handed over to this Locker, from the first report of a node until the key is
