@@ -299,6 +299,40 @@ func TestCallWithLittleTimeLeftIsServedLastAfterAMissedDeadline(t *testing.T) {
 	})
 }
 
+// Requests arrive evenly, at four times the rate that can be served. Without demotion each would acquire 50 ms before its
+// deadline, so none would finish its work and none would time out in the queue.
+func TestEvenOverloadFinishesWork(t *testing.T) {
+	const work, warmUp, span = 200 * ms, 2 * sec, 2 * sec
+	forEachCase(t, embeddedNodes(1), map[string]acquireFunc{"lock": blockingLock, "permit": acquirePermit(1)}, func(f *client, acquire acquireFunc) {
+		lockers := f.newDirectClients(3)
+		var finished atomic.Int64
+		var calls sync.WaitGroup
+		f.resetStopwatch()
+		for i := 0; f.elapsed() < warmUp+span; i++ {
+			calls.Go(func() {
+				ctx, cancel := context.WithTimeout(background, sec)
+				defer cancel()
+				lock, err := acquire(lockers[i%len(lockers)], ctx)
+				if err != nil {
+					return
+				}
+				defer f.unlock(lock)
+				select {
+				case <-time.After(work):
+					if f.elapsed() >= warmUp && f.elapsed() < warmUp+span {
+						finished.Add(1)
+					}
+				case <-ctx.Done():
+				}
+			})
+			time.Sleep(work / 4)
+		}
+		calls.Wait()
+		possible := int64(span / work)
+		f.assertTrue(finished.Load() >= possible*8/10, "%d of %d possible requests finished", finished.Load(), possible)
+	})
+}
+
 // One release wakes the readers of all Lockers, however many they are.
 func TestEveryReaderIsWoken(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)

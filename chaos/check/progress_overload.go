@@ -14,8 +14,9 @@ import (
 
 // These constants are guarantees of the library, like those in progress_bounds.go.
 const (
-	// nearMissDivisor determines the final part of its timeout in which a call that acquires misses its deadline.
-	nearMissDivisor = 50
+	// cancelledWorkDivisor determines how soon after its deadline a holder must release, as a part of its timeout, to
+	// count as having missed that deadline.
+	cancelledWorkDivisor = 50
 	// demotionPeriodInTimeouts is how long calls are demoted after a missed deadline, as a multiple of that call's timeout.
 	// The library's value is 10, but the period grows by the latency of each notice that a Locker repeats.
 	demotionPeriodInTimeouts = 14
@@ -81,6 +82,12 @@ func (cc *callChecker) markOverloadAllowance(c *call, signsByName map[string]*ov
 
 func (cc *callChecker) overloadSignsOf(calls []*call) *overloadSigns {
 	signs := &overloadSigns{giveUpsByProcess: make(map[int][]time.Duration)}
+	downgrades := make(map[downgrade]*call)
+	for _, c := range calls {
+		if c.Kind == history.Hold && isDowngraded(c.Record) {
+			downgrades[downgrade{c.Client, c.Call}] = c
+		}
+	}
 	var lastServed time.Duration
 	for _, c := range calls {
 		if !c.waits() {
@@ -93,10 +100,9 @@ func (cc *callChecker) overloadSignsOf(calls []*call) *overloadSigns {
 			process := cc.health.process(c.Client)
 			signs.giveUpsByProcess[process] = append(signs.giveUpsByProcess[process], c.served)
 		}
-		nearMiss := c.Call + c.Timeout - c.Timeout/nearMissDivisor
-		if c.mayBeDemoted() && c.served >= nearMiss {
-			end := c.served + demotionPeriodInTimeouts*c.Timeout + cc.nodeTimeout
-			signs.periods = append(signs.periods, demotionPeriod{interval: interval{nearMiss, end}, missed: c})
+		if reportedBy, missed := cc.missedDeadline(c, downgrades); missed {
+			end := reportedBy + demotionPeriodInTimeouts*c.Timeout + cc.nodeTimeout
+			signs.periods = append(signs.periods, demotionPeriod{interval: interval{c.Call + c.Timeout, end}, missed: c})
 		}
 	}
 	for _, times := range signs.giveUpsByProcess {
@@ -111,6 +117,30 @@ func (cc *callChecker) overloadSignsOf(calls []*call) *overloadSigns {
 	return signs
 }
 
+// downgrade identifies the moment at which a client has turned its exclusive hold into a shared hold.
+type downgrade struct {
+	client int
+	at     time.Duration
+}
+
+// missedDeadline reports whether a call has timed out, or has acquired in the second half of its timeout and released
+// just after its deadline. reportedBy is when its Locker knew that at the latest.
+//
+// A history does not show whether the call itself was demoted. The library would then start no period.
+func (cc *callChecker) missedDeadline(c *call, downgrades map[downgrade]*call) (reportedBy time.Duration, missed bool) {
+	if !c.mayBeDemoted() {
+		return 0, false
+	}
+	deadline := c.Call + c.Timeout
+	if c.gaveUp() {
+		return c.Return, c.Return >= deadline
+	}
+	last := cmp.Or(downgrades[downgrade{c.Client, c.End}], c)
+	acquiredLate := c.served >= c.Call+c.Timeout/2
+	releasedAtDeadline := last.Freed >= deadline && last.End <= deadline+c.Timeout/cancelledWorkDivisor
+	return last.Freed, acquiredLate && releasedAtDeadline
+}
+
 // earliestDemotion returns the first time at which one of the periods may demote the call, or the end of its wait.
 func (cc *callChecker) earliestDemotion(c *call, periods []demotionPeriod) time.Duration {
 	half := c.Call + c.Timeout/2
@@ -123,7 +153,8 @@ func (cc *callChecker) earliestDemotion(c *call, periods []demotionPeriod) time.
 			break
 		}
 		isOwn := period.missed.Client == c.Client && period.missed.Call == c.Call
-		if period.to > half && c.Timeout/2 <= period.missed.Timeout && !isOwn {
+		isShortEnough := c.Timeout <= period.missed.Timeout+period.missed.Timeout/8
+		if period.to > half && isShortEnough && !isOwn {
 			return max(half, period.from)
 		}
 	}

@@ -60,6 +60,9 @@ type call struct {
 	// firstAttemptDone is true once the first attempt is over.
 	firstAttemptDone bool
 
+	// waiter represents the call while it is in the queues, and is nil otherwise.
+	waiter *waiting.Call
+
 	// hasWaitedInQueues is true if the call has had to wait in the queues.
 	hasWaitedInQueues bool
 

@@ -208,6 +208,7 @@ func (c *call) holdIfWon(targets []target, bid *claim.Bid) error {
 		if c.semaphore != nil {
 			acquisition.Permits = c.semaphore.slots.Permits
 		}
+		acquisition.WorkDeadline = c.workDeadline(i)
 		handle, err := c.Held.Hold(c.ctx, acquisition)
 		targets[i].handle = handle
 		if err != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/internal/locker/held/timers"
 	"github.com/quorumlock/redlock/internal/locker/settings"
+	"github.com/quorumlock/redlock/internal/locker/waiting"
 	"github.com/quorumlock/redlock/internal/protocol"
 )
 
@@ -88,6 +89,9 @@ type Lock struct {
 	// total has grown by the time the lock expires, Reason names the suspension as the cause.
 	totalSuspensionAtGrant time.Duration
 
+	// workDeadline is that of the Acquisition, and never changes.
+	workDeadline *waiting.WorkDeadline
+
 	// renewal is the state of the regular renewals, checks and repairs.
 	renewal renewalState
 
@@ -122,6 +126,9 @@ type Acquisition struct {
 
 	// Queued is true if the call had to wait in the queues.
 	Queued bool
+
+	// WorkDeadline is set if the call had waited so long that its deadline may end the work under the lock.
+	WorkDeadline *waiting.WorkDeadline
 }
 
 // Hold makes a held lock, schedules its renewal and expiry, and returns its handle. The lock's context
@@ -159,6 +166,7 @@ func (t *Table) newLock(ctx context.Context, a Acquisition) *Lock {
 		events:                 eventState{id: a.EventID},
 		permits:                a.Permits,
 		acquiredAfterQueueing:  a.Queued,
+		workDeadline:           a.WorkDeadline,
 		isLease:                a.Options.LeaseGiven,
 		acquiredAt:             now,
 		acquiredAtOnGoClock:    t.group.Clock.ToGoTime(now),

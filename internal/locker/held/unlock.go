@@ -174,6 +174,9 @@ func (l *Lock) releaseKeys() {
 		return
 	}
 
+	if l.workDeadline != nil && final == stateReleased {
+		l.table.waiters.HolderReleased(l.workDeadline)
+	}
 	if minHold != nil {
 		go minHold.Settle()
 	}

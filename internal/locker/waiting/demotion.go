@@ -14,7 +14,8 @@ import (
 // acquire a lock that no other call wants.
 //
 // A long queue alone does not justify this, because its calls may all finish in time. Demotion starts only after a call
-// has missed its deadline. One of many processes has too few calls to see that, so the agent notifies the others.
+// has missed its deadline: it has timed out in the queue, or has waited so long that the deadline has ended its work.
+// One of many processes has too few calls to see that, so the agent notifies the others.
 //
 // Demoted calls usually miss their deadlines too, which must not prolong the demotion period. Otherwise a single slow
 // holder could make a queue demote its calls forever.
@@ -23,9 +24,9 @@ const (
 	// demotionPeriodInLimits is the length of a demotion period, as a multiple of the time limit of the call that has
 	// started it. If the overload lasts longer, a turn or two are wasted before the next period starts.
 	demotionPeriodInLimits = 10
-	// nearMissDivisor determines the final part of its time limit in which a call acquires too late. Under overload
-	// every call may acquire just before its deadline, so that none times out in the queue.
-	nearMissDivisor = 50
+	// cancelledWorkDivisor determines how soon after its deadline a holder must release its lock, as a part of its time
+	// limit, for the deadline to count as the cause. A later release suggests that the context limited only the wait.
+	cancelledWorkDivisor = 50
 	// demotionDelayDivisor determines the part of its time limit by which a call's demotion may be delayed, so that one
 	// poll covers several demotions.
 	demotionDelayDivisor = 16
@@ -51,21 +52,58 @@ func (c *Call) timeLimit() time.Duration { return c.Deadline.Sub(c.StartedAt) }
 // mayBeDemoted reports whether the call is of the kind that starts demotion periods and is demoted in them.
 func (c *Call) mayBeDemoted() bool { return c.DeadlineCoversWork && !c.Fair }
 
-// recordMissedDeadline starts a demotion period if a departing call has run out of time. It notifies the other Lockers
-// repeatedly, because a Locker without waiters receives no notice.
-func (a *agent) recordMissedDeadline(c *Call) {
-	if !c.mayBeDemoted() || a.state != agentHasQuorum {
+// WorkDeadline is the deadline of a call that has acquired a lock or permit in the second half of its time limit.
+type WorkDeadline struct {
+	topic Topic
+	at    time.Time
+	limit time.Duration
+}
+
+// WorkDeadline returns what the holder must pass to [Machine.HolderReleased], or nil if its release shows nothing. The
+// call must be acquiring the lock or permit of the topic.
+func (c *Call) WorkDeadline(now time.Time, topic Topic) *WorkDeadline {
+	if !c.mayBeDemoted() || c.isDemoted || c.Deadline.Sub(now) > c.timeLimit()/2 {
+		return nil
+	}
+	return &WorkDeadline{topic: topic, at: c.Deadline, limit: c.timeLimit()}
+}
+
+// HolderReleased starts a demotion period if a deadline has just ended a holder's work. An overloaded queue may give no
+// other sign, because each call can acquire shortly before its deadline when the previous holder is cancelled.
+func (m *Machine) HolderReleased(now time.Time, deadline *WorkDeadline) {
+	m.now = now
+	overrun := now.Sub(deadline.at)
+	if m.closed || overrun < 0 || overrun > deadline.limit/cancelledWorkDivisor {
 		return
 	}
-	limit := c.timeLimit()
-	if c.Deadline.Sub(a.now()) > limit/nearMissDivisor {
+	a := m.agentFor(deadline.topic)
+	a.startDemotionPeriod(deadline.limit)
+	a.announceDemotionPeriodIfDue()
+	if a.callCount == 0 {
+		a.shutDownBy(now.Add(a.propagationGracePeriod()))
+	}
+}
+
+// recordTimeout starts a demotion period if a departing call has timed out. The timeout of a demoted call only repeats
+// the notice, for Lockers that had no waiters when it was last sent.
+func (a *agent) recordTimeout(c *Call) {
+	if !c.mayBeDemoted() || !c.deadlinePassed(a.now()) || a.state != agentHasQuorum {
 		return
 	}
 	if !c.isDemoted {
-		a.extendDemotionPeriod(protocol.Overload{Limit: limit, Left: demotionPeriodInLimits * limit})
+		a.startDemotionPeriod(c.timeLimit())
 	}
+	a.announceDemotionPeriodIfDue()
+}
+
+func (a *agent) startDemotionPeriod(missedLimit time.Duration) {
+	a.extendDemotionPeriod(protocol.Overload{Limit: missedLimit, Left: demotionPeriodInLimits * missedLimit})
+}
+
+// announceDemotionPeriodIfDue notifies the other Lockers of the current period, unless some Locker has lately done so.
+func (a *agent) announceDemotionPeriodIfDue() {
 	period := &a.demotionPeriod
-	interval := max(limit/4, a.propagationGracePeriod())
+	interval := max(period.missedLimit/4, a.propagationGracePeriod())
 	if a.now().Before(period.endsAt) && a.now().Sub(period.announcedAt) >= interval {
 		period.announcedAt = a.now()
 		period.isAnnouncementDue = true
@@ -105,14 +143,15 @@ func (a *agent) extendDemotionPeriod(overload protocol.Overload) {
 }
 
 // demotionTime returns when a call is to be demoted. The result ok is false if the current period does not affect it.
-// A call with a much longer time limit than the call that missed its deadline may well be served in time.
+// A call with a longer time limit than the call that missed its deadline may well be served in time.
 func (a *agent) demotionTime(c *Call) (at time.Time, ok bool) {
 	period := &a.demotionPeriod
 	if !c.mayBeDemoted() || c.isDemoted || !a.now().Before(period.endsAt) {
 		return time.Time{}, false
 	}
-	half := c.timeLimit() / 2
-	return c.StartedAt.Add(half), half <= period.missedLimit
+	// Requests with the same timeout reach the lock after slightly different times.
+	longestLimit := period.missedLimit + period.missedLimit/8
+	return c.StartedAt.Add(c.timeLimit() / 2), c.timeLimit() <= longestLimit
 }
 
 // scheduleDemotion makes sure that the timer fires soon after the call is due to be demoted.
@@ -121,7 +160,7 @@ func (a *agent) scheduleDemotion(c *Call) {
 	if !ok {
 		return
 	}
-	latest := at.Add(c.timeLimit() / demotionDelayDivisor)
+	latest := at.Add(max(c.timeLimit()/demotionDelayDivisor, a.propagationGracePeriod()))
 	timer := &a.demotionPeriod.timer
 	if !timer.IsSet() || latest.Before(timer.Deadline()) {
 		a.machine.timers.Set(timer, latest)
@@ -157,6 +196,8 @@ func (m *Machine) demote(c *Call) {
 		entry.agent.scheduleRemovalFromNodes(entry)
 	}
 	c.isDemoted = true
+	m.arrivalCount++
+	c.arrivalNumber = m.arrivalCount
 	c.ticket = 0
 	m.updateTicket(c)
 	for _, entry := range queued {

@@ -38,12 +38,16 @@ func (s *stream) addCall() *caller {
 	return s.w.caller(name)
 }
 
-// addCallsFor starts calls at random times, with the given mean interval.
-func (s *stream) addCallsFor(d, interval time.Duration) {
+// addCallsFor starts calls with the given mean interval, either evenly spaced or at random times.
+func (s *stream) addCallsFor(d, interval time.Duration, isEven bool) {
 	s.t.Helper()
 	for end := s.w.now.Add(d); s.w.now.Before(end); {
 		s.addCall()
-		s.mustRun("%v", time.Duration(s.random.ExpFloat64()*float64(interval)))
+		gap := interval
+		if !isEven {
+			gap = time.Duration(s.random.ExpFloat64() * float64(interval))
+		}
+		s.mustRun("%v", gap)
 	}
 }
 
@@ -64,14 +68,22 @@ func TestOverloadedQueueFinishesMostOfThePossibleWork(t *testing.T) {
 	loads := []struct {
 		work, duration time.Duration
 		factor         int
-	}{{20 * ms, 4 * time.Second, 4}, {50 * ms, 6 * time.Second, 2}, {200 * ms, 25 * time.Second, 4}, {200 * ms, 25 * time.Second, 2}}
+		isEven         bool
+	}{
+		{20 * ms, 4 * time.Second, 4, false},
+		{50 * ms, 6 * time.Second, 2, false},
+		{50 * ms, 6 * time.Second, 2, true},
+		{200 * ms, 25 * time.Second, 2, false},
+		{200 * ms, 25 * time.Second, 4, false},
+		{200 * ms, 25 * time.Second, 4, true},
+	}
 	for request, holders := range map[string]int{"x": 1, "p/2": 2, "x+y": 1} {
 		for _, lockers := range []int{1, 3, 20} {
 			for _, load := range loads {
-				t.Run(fmt.Sprintf("%s, %d Lockers, %v at %dx", request, lockers, load.work, load.factor), func(t *testing.T) {
+				t.Run(fmt.Sprintf("%s, %d Lockers, %v at %dx, even=%v", request, lockers, load.work, load.factor, load.isEven), func(t *testing.T) {
 					t.Parallel()
 					s := newStream(t, lockers, request, load.work)
-					s.addCallsFor(load.duration, load.work/time.Duration(load.factor*holders))
+					s.addCallsFor(load.duration, load.work/time.Duration(load.factor*holders), load.isEven)
 					const warmUp = 2 * time.Second
 					finished := s.finishedBetween(warmUp, load.duration)
 					possible := holders * int((load.duration-warmUp)/load.work)
@@ -85,7 +97,8 @@ func TestOverloadedQueueFinishesMostOfThePossibleWork(t *testing.T) {
 	}
 }
 
-// After the first 18 calls, a call arrives as often as one is served. Each of them waits for more than 900 ms.
+// After the first 18 calls, a call arrives as often as one is served. Each of them waits for more than 900 ms. A call with
+// a shorter deadline times out, which says nothing about the others.
 func TestLongBacklogThatFitsItsDeadlinesIsServedCompletely(t *testing.T) {
 	for _, request := range []string{"x", "p/1"} {
 		for _, lockers := range []int{1, 3, 20} {
@@ -93,6 +106,9 @@ func TestLongBacklogThatFitsItsDeadlinesIsServedCompletely(t *testing.T) {
 				s := newStream(t, lockers, request, 50*time.Millisecond)
 				for n := range 80 {
 					s.addCall()
+					if n == 30 {
+						s.mustRun("a waits %s deadline=550ms", request)
+					}
 					if n >= 17 {
 						s.mustRun("53ms")
 					}

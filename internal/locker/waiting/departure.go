@@ -29,7 +29,7 @@ func (a *agent) removeDeparted(entry *queueEntry, wasAttempting bool) {
 
 	urgent := a.departureNeedsPoll(entry, wasAttempting)
 	a.scheduleRemovalFromNodes(entry)
-	a.recordMissedDeadline(entry.call)
+	a.recordTimeout(entry.call)
 	switch {
 	case a.callCount == 0 && (urgent || a.machine.closed):
 		a.shutDownBy(a.now())

@@ -106,14 +106,17 @@ func (e *queueEntry) hasEarlierLocalWaiter() bool {
 	return false
 }
 
-// compareArrival orders two entries by the time at which their calls began. A demoted call counts as having arrived
-// after all others.
+// compareArrival orders two entries by the time at which their calls began. Demoted calls come after all others, in the
+// order of their demotion.
 func (e *queueEntry) compareArrival(other *queueEntry) int {
-	if e.call.isDemoted && !other.call.isDemoted {
+	byNumber := cmp.Compare(e.call.arrivalNumber, other.call.arrivalNumber)
+	switch {
+	case e.call.isDemoted && other.call.isDemoted:
+		return byNumber
+	case e.call.isDemoted:
 		return 1
-	}
-	if other.call.isDemoted && !e.call.isDemoted {
+	case other.call.isDemoted:
 		return -1
 	}
-	return cmp.Or(e.call.StartedAt.Compare(other.call.StartedAt), cmp.Compare(e.call.arrivalNumber, other.call.arrivalNumber))
+	return cmp.Or(e.call.StartedAt.Compare(other.call.StartedAt), byNumber)
 }

@@ -151,13 +151,18 @@ func (m *Machine) Arrive(now time.Time, c *Call) {
 	c.growingReservation = m.firstGrowingReservation(c)
 	c.reservationTimer.Fire = func() { m.onReservationTimer(c) }
 	for i, topic := range c.Topics {
-		a := m.agents[topic]
-		if a == nil {
-			a = newAgent(m, topic)
-			m.agents[topic] = a
-		}
-		c.entries = append(c.entries, a.addCall(c, c.Values[i]))
+		c.entries = append(c.entries, m.agentFor(topic).addCall(c, c.Values[i]))
 	}
+}
+
+// agentFor returns the agent for a topic, and creates it if necessary.
+func (m *Machine) agentFor(topic Topic) *agent {
+	a := m.agents[topic]
+	if a == nil {
+		a = newAgent(m, topic)
+		m.agents[topic] = a
+	}
+	return a
 }
 
 // AttemptFailed tells the Machine that a call's attempt has failed. The call keeps its position in the queues.

@@ -104,13 +104,14 @@ func (a *agent) pollNowOrAfterHandOverBurst() {
 	}
 }
 
-// retryPollWithin is like pollWithin, but also ends the backoff of an agent without a quorum by that time.
+// retryPollWithin is like pollWithin, but also ends the backoff of an agent without a quorum by that time. A long
+// quarantine does not prolong the backoff, because other nodes may restore the quorum sooner.
 func (a *agent) retryPollWithin(d time.Duration) {
-	deadline := a.now().Add(d)
-	if a.backoffEndsAt.IsZero() || deadline.Before(a.backoffEndsAt) {
-		a.backoffEndsAt = deadline
+	backoffEnd := a.now().Add(min(d, a.longestPollBackoff()))
+	if a.backoffEndsAt.IsZero() || backoffEnd.Before(a.backoffEndsAt) {
+		a.backoffEndsAt = backoffEnd
 	}
-	a.pollBy(deadline)
+	a.pollWithin(d)
 }
 
 // pollBy schedules a poll to start no later than the deadline. Without a quorum, only a poll that removes entries

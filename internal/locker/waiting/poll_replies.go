@@ -204,11 +204,15 @@ func (a *agent) onPollFailed(poll *Poll) {
 	}
 }
 
-// delayAfterFailedPoll returns the backoff of an agent without a quorum, which never exceeds a heartbeat.
+// delayAfterFailedPoll returns the backoff of an agent without a quorum.
 func (a *agent) delayAfterFailedPoll() time.Duration {
+	return min(exponentialDelay(a.consecutiveFailedPolls), a.longestPollBackoff())
+}
+
+// longestPollBackoff returns the limit of that backoff, which never exceeds a heartbeat.
+func (a *agent) longestPollBackoff() time.Duration {
 	heartbeat := a.machine.cfg.Heartbeat
-	limit := max(heartbeat/4, recoveryPollInterval)
-	return min(exponentialDelay(a.consecutiveFailedPolls), limit, heartbeat)
+	return min(max(heartbeat/4, recoveryPollInterval), heartbeat)
 }
 
 // wakeCallsThatLeaveOnFailedPoll tells the calls that do not wait for the nodes to make an attempt outside the queues.

@@ -179,3 +179,11 @@ func TestCallsDoNotShortenTheBackoffWithoutAQuorum(t *testing.T) {
 		})
 	}
 }
+
+// Node 1 reports a long quarantine in a poll that fails only after the last call has left. Node 2 then recovers.
+func TestQuarantineOfOneNodeDoesNotProlongTheBackoff(t *testing.T) {
+	for quitAfter := 1500; quitAfter < 1900; quitAfter += 40 {
+		outage := fmt.Sprintf("z seizes x 1s, b1 waits x, 100ms, b quarantined 60s 1, b cut 2, %dms, b1 quits", quitAfter)
+		mustSimulate(t, outage+", 500ms, b well 2, 500ms, b2 waits x, 300ms", "acquired b2")
+	}
+}

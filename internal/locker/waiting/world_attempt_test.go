@@ -143,6 +143,7 @@ func (c *caller) win() {
 		log.acquired = append(log.acquired, c.name)
 	}
 	c.w.checker.checkAcquisition(c)
+	c.workDeadline = c.WorkDeadline(c.w.now, c.Topics[0])
 	c.depart(holding)
 	if c.hold == 0 {
 		return

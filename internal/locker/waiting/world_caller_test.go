@@ -39,6 +39,8 @@ type caller struct {
 	// finishesAt is when the call's hold is complete. It is zero if the call has not acquired, or if its deadline ends the
 	// hold early.
 	finishesAt time.Time
+	// workDeadline is what the call reports to the Machine when it unlocks, or nil.
+	workDeadline *WorkDeadline
 
 	record record
 }
@@ -178,6 +180,11 @@ func (c *caller) unlock(how unlockMode) {
 		}
 		c.logEvent("%s", c.w.describeRelease(req))
 		c.locker.sendRelease(req)
+	}
+	if c.workDeadline != nil {
+		c.w.checker.recordDeparture(c)
+		c.locker.machine.HolderReleased(c.w.now, c.workDeadline)
+		c.locker.applyEffects()
 	}
 }
 

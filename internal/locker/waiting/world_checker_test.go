@@ -17,7 +17,7 @@ type checker struct {
 	severity severity
 	// lostGrant is true if a message about a handoff was lost.
 	lostGrant bool
-	// missedDeadline is true once a call that is not Fair has left at or just before a deadline that covers its work.
+	// missedDeadline is true once a call that is not Fair has given up or unlocked at a deadline that covers its work.
 	missedDeadline bool
 	// externalStateExpiry is when the last key or queue entry of an external client expires.
 	externalStateExpiry time.Time
@@ -79,7 +79,7 @@ func (ch *checker) recordDisturbance(level severity) {
 }
 
 func (ch *checker) recordDeparture(c *caller) {
-	if c.DeadlineCoversWork && !c.Fair && 50*c.Deadline.Sub(ch.w.now) <= c.Deadline.Sub(c.StartedAt) {
+	if c.DeadlineCoversWork && !c.Fair && !ch.w.now.Before(c.Deadline) {
 		ch.missedDeadline = true
 	}
 	ch.recordProgress()

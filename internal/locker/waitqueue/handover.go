@@ -54,6 +54,11 @@ func (d *Driver) SuccessorOfPermit(c *claim.Claim, permits int, holderQueued boo
 	return &claim.Successor{Waiter: waiter, Permits: permits}
 }
 
+// HolderReleased says that a call which had little time left when it acquired has released its lock or permit.
+func (d *Driver) HolderReleased(deadline *waiting.WorkDeadline) {
+	d.runOnMachineAndApplyEffects(func(now time.Time) { d.machine.HolderReleased(now, deadline) })
+}
+
 func (d *Driver) recordHandOver(topic waiting.Topic) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
