@@ -98,7 +98,7 @@
 // If calls for a lock miss their context deadlines, the oldest waiters would have no time left for their work. Waiters
 // that have used half of the time until their deadline therefore move to the back of the queue. This does not apply to
 // calls that use Fair, or whose Wait limit comes first. If requests are cancelled without a deadline, set Wait to about
-// half of the time that they usually have.
+// half the typical client timeout.
 //
 // Queueing requires pub/sub. If pub/sub is unavailable, for example because the Redis user is not permitted to
 // subscribe, waiters poll with backoff (see [WithRetry]) and are served in no particular order.

@@ -201,6 +201,9 @@ func (bc *boundsChecker) findOvertaker(c *call, wait interval) bool {
 	}
 	index := bc.indexes[c.Name]
 	later := index.order.overtaker(c.Mode, wait.from, bc.bounds)
+	for later != nil && later.served < wait.to && bc.tookSparePermit(c, later) {
+		later = index.order.overtaker(c.Mode, later.Call-bc.order, bc.bounds)
+	}
 	if later == nil {
 		return false
 	}

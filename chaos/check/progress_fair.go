@@ -44,6 +44,27 @@ func (cc *callChecker) findUnfairOrder(calls []*call) {
 	}
 }
 
+// tookSparePermit reports whether a call has passed a Fair waiter for a permit, but has left a free permit for every
+// earlier waiter. Fair waiters are served one or two at a time, and a call that does not wait in their order may use the
+// permits that none of them needs (R15).
+func (bc *boundsChecker) tookSparePermit(waiter, later *call) bool {
+	isFairPermitWaiter := waiter.Mode == history.Permit && waiter.uses(fault.FairFeature)
+	keepsOrder := later.waits() && later.uses(fault.FairFeature)
+	calls := bc.indexes[waiter.Name].calls
+	if !isFairPermitWaiter || keepsOrder || !bc.steps.spend(len(calls)) {
+		return false
+	}
+	needed := 0
+	for _, c := range calls {
+		holds := c.Kind == history.Hold && c.served <= later.served && later.served < c.End
+		waitsAhead := c.waits() && c.Call < later.Call && c.served > later.served
+		if holds || waitsAhead {
+			needed++
+		}
+	}
+	return needed <= waiter.Permits
+}
+
 // afterFirstWaits returns the calls that began at least a node timeout after the first waiting call of their process.
 // Until then its Locker subscribes and reads the clocks, and R14 promises no order.
 func (cc *callChecker) afterFirstWaits(calls []*call) (later []*call) {

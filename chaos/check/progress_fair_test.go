@@ -45,3 +45,29 @@ func TestFewFairCallsMayBeOvertaken(t *testing.T) {
 		}
 	}
 }
+
+// Twenty Fair waiters are served 8 ms apart. A much later call acquires a permit before the last of them.
+func TestLaterCallMayTakeAPermitThatNoFairWaiterNeeds(t *testing.T) {
+	for _, test := range []struct {
+		permits       int
+		later         string
+		wantOvertaken bool
+	}{
+		{21, "once=true features=fair", false},
+		{21, "", false},
+		{21, "features=fair", true},
+		{20, "once=true", true},
+	} {
+		var text strings.Builder
+		for i := range 20 {
+			fmt.Fprintf(&text, "hold %d %d 600 mode=permit permits=%d features=fair\n", 3*i, 300+8*i, test.permits)
+		}
+		fmt.Fprintf(&text, "hold 300 302 320 mode=permit permits=%d %s\n", test.permits, test.later)
+		header, records := mustParseHistory(t, text.String())
+		header.RoundTrip = simulatedRoundTrip
+		result := Records(header, records, Tally{}).Result("progress")
+		if got := result.Counts[Overtaken] > 0; got != test.wantOvertaken {
+			t.Errorf("%d permits, %q: %+v", test.permits, test.later, result)
+		}
+	}
+}
