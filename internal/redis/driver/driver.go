@@ -53,6 +53,7 @@ type UnpooledConnector interface {
 // PoolUser is a Client whose Connect may return a connection that the application has opened long ago.
 type PoolUser interface {
 	// CanBypassPool reports whether the client is an [UnpooledConnector] whose connections are really new.
+	// The result may change from true to false.
 	CanBypassPool() bool
 }
 

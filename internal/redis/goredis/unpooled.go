@@ -85,21 +85,26 @@ func (c *unpooledConn) Close(bool) {
 	c.session = nil
 }
 
-// CanBypassPool implements driver.PoolUser.
+// CanBypassPool implements driver.PoolUser. A wrapper that has closed its client may have replaced it, and the address
+// and credentials of the closed one may be out of date.
 func (b *borrowedClient) CanBypassPool() bool {
 	_, hasOptions := b.unwrapped.(*redis.Client)
-	return hasOptions
+	return hasOptions && !b.isLenderClosed()
 }
 
 // ConnectUnpooled implements driver.UnpooledConnector, if CanBypassPool returns true. Otherwise it uses the pool.
 func (b *borrowedClient) ConnectUnpooled() driver.Conn {
+	if !b.CanBypassPool() {
+		b.closeBypass()
+		return b.Connect()
+	}
 	b.bypassMu.Lock()
 	defer b.bypassMu.Unlock()
-	inner, hasOptions := b.unwrapped.(*redis.Client)
-	if !hasOptions || b.untilClosed.Err() != nil {
+	if b.untilClosed.Err() != nil {
 		return b.Connect()
 	}
 	if b.bypass == nil {
+		inner := b.unwrapped.(*redis.Client)
 		b.bypass = newOwnConnectionsClient(inner, programHooksOf(inner), b.timeout, b.nodeNumber)
 	}
 	return b.bypass.ConnectUnpooled()

@@ -60,6 +60,21 @@ func TestOnlyAWrappedPlainClientCanBypassItsPool(t *testing.T) {
 	})
 }
 
+// The wrapper may have replaced its client, and the password of the closed one may have been revoked.
+func TestOptionsOfAClosedInnerClientAreNotUsed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server := newScriptedServer()
+		inner := redis.NewClient(server.options())
+		client := newAdapter(t, unexportedWrapper{inner}, time.Second)
+		require.NoError(t, pingUnpooled(t, client))
+		require.NoError(t, inner.Close())
+
+		require.Equal(t, "can bypass", client.(driver.PoolUser).CanBypassPool(), false)
+		_ = pingUnpooled(t, client) // This wrapper has no other client, so its pool fails.
+		require.Equal(t, "dials", server.dials.Load(), 1)
+	})
+}
+
 // go-redis labels its metrics by client, so a client for each connection would add time series without end.
 func TestUnpooledConnectionsShareOneClient(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -2,6 +2,7 @@ package acceptance_test
 
 import (
 	"testing"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 
@@ -28,7 +29,11 @@ func TestLockersFollowTheirEndpoint(tt *testing.T) {
 	} {
 		options = append(options, redlock.WithNodeTimeout(nodeTimeout))
 		lockers[mode] = t.mustOpen(redlock.NewUniversal(t.clientWithFullPool(endpoint), options...))
-		lockers[mode+", wrapped"] = t.mustOpen(redlock.NewUniversal(wrapper{t.clientWithFullPool(endpoint)}, options...))
+		inner := t.clientWithFullPool(endpoint)
+		dialsBefore := endpoint.Dials()
+		lockers[mode+", wrapped"] = t.mustOpen(redlock.NewUniversal(wrapper{inner}, options...))
+		// The Locker confirms in the background that the inner client leads to the same master as the wrapper.
+		require.Eventually(t, time.Minute, "a new connection", func() bool { return endpoint.Dials() > dialsBefore })
 	}
 
 	endpoint.Switch()

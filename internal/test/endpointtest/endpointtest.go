@@ -27,6 +27,7 @@ const (
 type Endpoint struct {
 	successor *redlocktest.Node
 	target    atomic.Pointer[redlocktest.Node]
+	dials     atomic.Int64
 }
 
 // Start starts the servers, and returns an Endpoint that leads to the old master.
@@ -58,8 +59,12 @@ func waitForInfo(t testing.TB, server *redlocktest.Node, text string) {
 
 // Dial connects to the current master, regardless of the address that it is given.
 func (e *Endpoint) Dial(ctx context.Context, network, _ string) (net.Conn, error) {
+	defer e.dials.Add(1)
 	return new(net.Dialer).DialContext(ctx, network, e.target.Load().Addr())
 }
+
+// Dials returns how many calls of Dial have returned.
+func (e *Endpoint) Dials() int64 { return e.dials.Load() }
 
 // Switch directs new connections to the new master.
 func (e *Endpoint) Switch() { e.target.Store(e.successor) }

@@ -60,7 +60,7 @@ func (a *address) startSecondConnection(ctx context.Context, runID string) <-cha
 	secondRunID := make(chan string, 1)
 	hasWorked := a.everWorked.Load()
 	go func() {
-		otherRunID, other := a.describeServerOfNextConnection(ctx)
+		otherRunID, other := a.describeServerViaPoolIfAny(ctx)
 		// During a failover the address may lead to the old master and the new one in turn. That is no load balancer if
 		// the old one is a replica already, or if the node is just leaving it for its successor.
 		isDemotedMaster := hasWorked && other.IsReplica
@@ -78,7 +78,7 @@ func (a *address) startSecondConnection(ctx context.Context, runID string) <-cha
 func (a *address) recheckAddress(boundRunID string) {
 	ctx, cancel := a.WithConnectTimeout(a.ctx)
 	defer cancel()
-	if runID, _ := a.describeServerOfNextConnection(ctx); runID != "" && runID+a.options.HashTag != boundRunID {
+	if runID, _ := a.describeServerViaPoolIfAny(ctx); runID != "" && runID+a.options.HashTag != boundRunID {
 		a.mu.Lock()
 		a.transport.ReconnectLocked(NewSocket)
 		a.mu.Unlock()
@@ -130,17 +130,17 @@ func (a *address) confirmSingleServer(ctx context.Context, conn *Conn, secondRun
 	return nil
 }
 
-// describeServerOfNextConnection is describeServerAtAddress, except that a pooled client uses its pool. A wrapper may
-// send its commands to another address than the client inside it, and that must not be taken for a load balancer.
-func (f *Facts) describeServerOfNextConnection(ctx context.Context) (runID string, replication servercheck.Replication) {
+// describeServerViaPoolIfAny asks the server of a pooled connection, or of a new one if the client is not pooled. A wrapper
+// may send its commands to another address than the client inside it, and that must not be taken for a load balancer.
+func (f *Facts) describeServerViaPoolIfAny(ctx context.Context) (runID string, replication servercheck.Replication) {
 	if f.target.Pooled {
 		return describeAndClose(ctx, f.client.Connect())
 	}
-	return f.describeServerAtAddress(ctx)
+	return f.describeServerViaNewConnection(ctx)
 }
 
-// describeServerAtAddress makes a new connection if the client can, and asks its server. runID is empty on failure.
-func (f *Facts) describeServerAtAddress(ctx context.Context) (runID string, replication servercheck.Replication) {
+// describeServerViaNewConnection makes a new connection if the client can, and asks its server. runID is empty on failure.
+func (f *Facts) describeServerViaNewConnection(ctx context.Context) (runID string, replication servercheck.Replication) {
 	if client, ok := f.client.(driver.UnpooledConnector); ok {
 		return describeAndClose(ctx, client.ConnectUnpooled())
 	}

@@ -1,6 +1,7 @@
 package upstream
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"time"
@@ -65,14 +66,18 @@ type endpoint struct {
 	lookedAt  time.Time
 	// failedLooks counts the latest looks in a row that reached no server.
 	failedLooks int
-	// confirmedRunID identifies the last server that both the node's connection and a look have reached.
+	// confirmedRunID identifies the last server that both the node's connection and a look have reached. A wrapper may
+	// send its commands to another address than the client inside it, which makes the looks. So a pooled node leaves
+	// only a confirmed server.
 	confirmedRunID string
 	// replaced is the last master for which a successor was found.
 	replaced replacedMaster
+	// drainRounds counts the handshakes that have been rejected since replaced was set.
+	drainRounds int
 	// peer is the remote address that lookForNewPeer has found last, or empty.
 	peer string
-	// warned says that OnReplicas has been called.
-	warned bool
+	// lastWarning is the last argument of OnReplicas, or nil.
+	lastWarning error
 }
 
 // replacedMaster identifies a server during one term as master. It gets a new replicationID if it is promoted again.
@@ -166,16 +171,20 @@ func (e *endpoint) recordReplication(runID string, server servercheck.Descriptio
 		e.isFollowed = true
 		e.lookedAt = time.Now()
 	}
+	mustConfirm := e.target.Pooled && runID != e.runID
 	// A master with a backlog and no follower may have lost its replicas before this node connected.
 	e.mayHaveHadReplica = replication.HasBacklog
 	e.recordReplicationLocked(runID, replication)
+	if mustConfirm {
+		e.lookIfDueLocked(0) // The next routine look may be too late, because a failover may come first.
+	}
 }
 
 func (e *endpoint) recordReplicationLocked(runID string, replication servercheck.Replication) {
 	if runID != e.runID {
 		// The application's pool may reach the successor before any look does.
 		if e.target.Pooled && replication.Succeeds(e.replication) {
-			e.replaced = replacedMaster{runID: e.runID, replicationID: e.replication.ID}
+			e.markReplacedLocked(e.replication)
 		}
 		e.runID = runID
 		e.mostFollowers = 0
@@ -187,7 +196,11 @@ func (e *endpoint) recordReplicationLocked(runID string, replication servercheck
 	if replication.Replicas > 0 {
 		e.mayHaveHadReplica = true
 		e.hasSeenReplica = true
-		e.warnOnceLocked()
+	}
+	if e.canOpenNewConnection() {
+		e.warnLocked(errHasReplicas)
+	} else {
+		e.warnLocked(errHasReplicasAndCannotFollow)
 	}
 	switch {
 	case !e.isReplicated, !e.mayHaveHadReplica, replication.Followers >= max(1, e.mostFollowers):
@@ -198,16 +211,22 @@ func (e *endpoint) recordReplicationLocked(runID string, replication servercheck
 	e.replication = replication
 }
 
-// warnOnceLocked reports that the server has replicas. Without the restart guard, nothing is promised after a failover.
-func (e *endpoint) warnOnceLocked() {
-	if e.warned || !e.options.Guard || e.options.OnReplicas == nil {
+// markReplacedLocked records that the node's server, which replication describes, has a successor.
+func (e *endpoint) markReplacedLocked(replication servercheck.Replication) {
+	if master := (replacedMaster{runID: e.runID, replicationID: replication.ID}); master != e.replaced {
+		e.replaced = master
+		e.drainRounds = 0
+	}
+}
+
+// warnLocked reports once that the server has replicas, and once more if the client later turns out to be unable to
+// follow. Without the restart guard, nothing is promised after a failover.
+func (e *endpoint) warnLocked(warning error) {
+	isReported := errors.Is(e.lastWarning, warning)
+	if isReported || !e.hasSeenReplica || !e.options.Guard || e.options.OnReplicas == nil {
 		return
 	}
-	e.warned = true
-	warning := errHasReplicas
-	if !e.canOpenNewConnection() {
-		warning = errHasReplicasAndCannotFollow
-	}
+	e.lastWarning = warning
 	e.transport.AfterUnlockLocked(func() { e.options.OnReplicas(e.options.Name, warning) })
 }
 
@@ -238,28 +257,30 @@ func (e *endpoint) lookIfDueLocked(pause time.Duration) {
 
 // lookForSuccessor makes a new connection. If that reaches another master than the one described, the node moves.
 func (e *endpoint) lookForSuccessor(runID string, current servercheck.Replication) {
-	ctx, cancel := e.WithConnectTimeout(e.ctx)
+	// A look gets as much time as a probe, so that a slow OnConnect function does not make every look fail.
+	ctx, cancel := context.WithTimeout(e.ctx, e.ConnectTimeout()+e.options.StallTimeout)
 	defer cancel()
-	otherRunID, other := e.describeServerAtAddress(ctx)
+	otherRunID, other := e.describeServerViaNewConnection(ctx)
 
 	e.mu.Lock()
 	defer e.transport.UnlockAndRunCallbacks()
 	e.isLooking = false
 	if otherRunID == "" {
 		e.failedLooks++
-		return
-	}
-	e.failedLooks = 0
-	if otherRunID == runID {
-		e.confirmedRunID = runID
-		return
+	} else {
+		e.failedLooks = 0
 	}
 	// A stale DNS record must not lead back to the old master.
-	isSuccessor := !other.IsReplica && !current.Succeeds(other)
-	// A wrapper may send its commands to another address than the client inside it, which makes the looks.
-	isSameAddress := !e.target.Pooled || e.confirmedRunID == runID || other.Succeeds(current)
-	if isSuccessor && isSameAddress && e.runID == runID && e.ctx.Err() == nil {
-		e.replaced = replacedMaster{runID: runID, replicationID: current.ID}
+	isSuccessor := otherRunID != "" && !other.IsReplica && !current.Succeeds(other)
+	switch {
+	case otherRunID == runID:
+		e.confirmedRunID = runID
+	case e.runID != runID, e.ctx.Err() != nil: // The result is out of date.
+	case e.failedLooks == 1: // The retry decides.
+	case e.target.Pooled && e.confirmedRunID != runID:
+		e.warnLocked(errHasReplicasAndCannotFollow)
+	case isSuccessor:
+		e.markReplacedLocked(current)
 		e.leaveOldServerLocked()
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"io"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/test/require"
@@ -52,6 +53,19 @@ func TestEndpointFollowsOnlyASuccessor(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A slow OnConnect function delays each new connection.
+func TestLookMayTakeAsLongAsAProbe(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t, config{options: Options{StallTimeout: 3 * time.Second}}, newReplicatedMaster())
+		f.mustConnect()
+		successor := newMaster("b")
+		successor.latency = 3 * time.Second
+		f.client.routeTo(successor)
+		f.runChecks(routineLookInterval + successor.latency)
+		f.requireReconnects(NewSocket)
+	})
 }
 
 // A replica that disappears may have been promoted, so periodic checks dial the address again to find the new master.

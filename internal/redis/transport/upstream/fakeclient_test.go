@@ -107,6 +107,8 @@ func abstainingStatus(reason string) []any {
 // fakeClient is a driver.Client whose address leads to fake servers.
 type fakeClient struct {
 	target driver.Target
+	// cannotBeUsed keeps a fakeWrapper from bypassing its pool with this client.
+	cannotBeUsed bool
 	// published delivers messages to the current subscription.
 	published     chan string
 	dials         atomic.Int32

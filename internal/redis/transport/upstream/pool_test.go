@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/driver"
 	"github.com/quorumlock/redlock/internal/test/require"
 )
@@ -15,14 +16,16 @@ type fakeWrapper struct {
 	address *fakeClient
 }
 
-func (fakeWrapper) CanBypassPool() bool            { return true }
+func (w fakeWrapper) CanBypassPool() bool          { return !w.address.cannotBeUsed }
 func (w fakeWrapper) ConnectUnpooled() driver.Conn { return w.address.Connect() }
 
 // newPooledFixture returns a node that is connected through a pool to master "a", and the client of its looks.
+// The address switches to atAddress immediately after the node has connected.
 func newPooledFixture(t *testing.T, atAddress *fakeRedis) (f *fixture, address *fakeClient) {
-	address = &fakeClient{route: []*fakeRedis{atAddress}}
+	address = &fakeClient{route: []*fakeRedis{newReplicatedMaster()}}
 	f = newFixture(t, config{target: driver.Target{Pooled: true}, address: address}, newReplicatedMaster())
 	f.mustConnect()
+	address.routeTo(atAddress)
 	return f, address
 }
 
@@ -66,17 +69,76 @@ func TestPooledNodeDoesNotReturnToTheOldMaster(t *testing.T) {
 	})
 }
 
-// A wrapper may send its commands elsewhere than the client inside it. An unrelated master therefore counts as a
-// successor only if that client has led to the node's master before.
-func TestPooledNodeFollowsOnlyItsOwnAddress(t *testing.T) {
-	runInBubble(t, "unrelated master", func(t *testing.T) {
-		f, address := newPooledFixture(t, newMaster("unrelated"))
-		f.runChecks(2 * routineLookInterval)
-		f.requireReconnects( /* none */ )
+// newWarnedFixture returns a pooled node with the restart guard, which is connected to master "a", and its warnings.
+func newWarnedFixture(t *testing.T, address *fakeClient) (f *fixture, warnings *[]error) {
+	warnings = new([]error)
+	options := Options{Rules: guarded, OnReplicas: func(_ string, err error) { *warnings = append(*warnings, err) }}
+	f = newFixture(t, config{options: options, target: driver.Target{Pooled: true}, address: address}, newReplicatedMaster())
+	f.mustConnect()
+	return f, warnings
+}
 
-		address.routeTo(newReplicatedMaster(), newMaster("unrelated"))
+// A wrapper may send its commands elsewhere than the client inside it. Another master therefore counts as a successor
+// only if that client has led to the node's master before.
+func TestPooledNodeFollowsOnlyItsOwnAddress(t *testing.T) {
+	for name, route := range map[string][]*fakeRedis{
+		"unrelated master":          {newMaster("unrelated")},
+		"replica that is detached":  {newReplica("b"), newPromotedReplica()},
+		"replica that was detached": {newPromotedReplica()},
+		"unreachable server":        {newMaster("b").withReply("info server", io.EOF)},
+	} {
+		runInBubble(t, name, func(t *testing.T) {
+			address := &fakeClient{route: route}
+			f, warnings := newWarnedFixture(t, address)
+			f.runChecks(2 * routineLookInterval)
+			f.requireReconnects( /* none */ )
+			requireSliceEqual(t, "warnings", *warnings, []error{errHasReplicas, errHasReplicasAndCannotFollow})
+
+			address.routeTo(newReplicatedMaster(), newMaster("unrelated"))
+			f.runChecks(2 * routineLookInterval)
+			f.requireReconnects(NewSocket)
+		})
+	}
+}
+
+func TestOneFailedLookCausesNoWarning(t *testing.T) {
+	runInBubble(t, "first look", func(t *testing.T) {
+		unreachable := newMaster("a").withReply("info server", io.EOF)
+		f, warnings := newWarnedFixture(t, &fakeClient{route: []*fakeRedis{unreachable, newReplicatedMaster()}})
 		f.runChecks(2 * routineLookInterval)
-		f.requireReconnects(NewSocket)
+		requireSliceEqual(t, "warnings", *warnings, []error{errHasReplicas})
+	})
+}
+
+func TestWarningIsRepeatedWhenTheClientStopsBypassingItsPool(t *testing.T) {
+	runInBubble(t, "inner client closed", func(t *testing.T) {
+		address := &fakeClient{route: []*fakeRedis{newReplicatedMaster()}}
+		f, warnings := newWarnedFixture(t, address)
+		address.cannotBeUsed = true
+		f.deliverReply(protocol.OpReadReplication, infoWithReplica)
+		f.deliverReply(protocol.OpReadReplication, infoWithReplica)
+		requireSliceEqual(t, "warnings", *warnings, []error{errHasReplicas, errHasReplicasAndCannotFollow})
+	})
+}
+
+// Each handshake and each additional request to close connections counts as one dial of the fake pool.
+func TestDrainingSpeedsUpForALimitedTime(t *testing.T) {
+	runInBubble(t, "the pool never reaches the successor", func(t *testing.T) {
+		f, _ := newPooledFixture(t, newPromotedReplica())
+		f.runChecks(routineLookInterval)
+		dialsOfOneConnect := func() int32 {
+			before := f.client.dials.Load()
+			require.ErrorIs(t, f.connect(), errReplacedMaster)
+			return f.client.dials.Load() - before
+		}
+
+		require.Equal(t, "first attempt", dialsOfOneConnect(), 1+2+3+4)
+		f.runChecks(routineLookInterval) // Finding the successor again must not restart the count.
+		require.Equal(t, "second attempt", dialsOfOneConnect(), 5+6+7+8)
+		for range maxGrowingDrainRounds/maxConnectTries - 2 {
+			dialsOfOneConnect()
+		}
+		require.Equal(t, "after the limit", dialsOfOneConnect(), maxConnectTries)
 	})
 }
 
@@ -87,7 +149,7 @@ func TestWarningSaysIfTheClientCannotFollow(t *testing.T) {
 		wantAdvice bool
 	}{
 		"own connections":         {config{}, false},
-		"wrapper":                 {config{target: pooled, address: new(fakeClient)}, false},
+		"wrapper":                 {config{target: pooled, address: &fakeClient{route: []*fakeRedis{newReplicatedMaster()}}}, false},
 		"wrapper without options": {config{target: pooled}, true},
 	} {
 		runInBubble(t, name, func(t *testing.T) {
