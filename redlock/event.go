@@ -90,7 +90,8 @@ const (
 	NodeGuardBypassed EventKind = event.NodeGuardBypassed
 	// NodeHasReplicas is emitted when a node is a master with replicas but is not accessed through Sentinel or as part
 	// of a cluster. A failover behind its address can allow two clients to hold the same lock. Err suggests a remedy.
-	// Each node is reported once, if the restart guard is enabled.
+	// Each node is reported once, if the restart guard is enabled, and once more if its client later turns out to be
+	// unable to follow a failover.
 	NodeHasReplicas EventKind = event.NodeHasReplicas
 	// ReleaseAbandoned is emitted when the Locker stops trying to delete keys that may remain on a node for longer than
 	// [Locker.MaxTTL]. This happens when the Locker is closing, the node rejects the releases with a permanent error,

@@ -38,7 +38,8 @@ type Options struct {
 	OnNewEpoch func()
 	// OnEvictionPolicy, if set, is called when the server is found to have an eviction policy.
 	OnEvictionPolicy func(addr string, err error)
-	// OnReplicas, if set, is called once if a master with replicas is found behind a plain address.
+	// OnReplicas, if set, is called once if a master with replicas is found behind a plain address, and once more if
+	// the client later turns out to be unable to follow a failover.
 	OnReplicas func(addr string, err error)
 	// OnMiniredis, if set, is called for each connection on which the restart guard is left out.
 	OnMiniredis func(addr string)
