@@ -39,8 +39,10 @@ names 3
 patience 1h
 `
 
-// deadlinesPlan has a call for all its names every millisecond, and a round trip of 4.5 ms.
+// deadlinesPlan has a call for all its names every millisecond, and a round trip of 4.5 ms. The calls are Fair, because
+// others would be demoted long before their deadlines.
 const deadlinesPlan = faultFreePlan + `work deadlines
+features fair
 clients 121
 ttl 500ms
 maxttl 500ms

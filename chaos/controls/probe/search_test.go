@@ -50,6 +50,7 @@ func overloadFromManyProcesses(p *fault.Plan) {
 	for seed := 1000 * p.Seed; p.Work != fault.DeadlinesWork || p.Clients < 20*p.Share; seed++ {
 		*p = sim.Plan(seed)
 	}
+	p.Features = []fault.Feature{fault.FairFeature} // Other calls would be demoted long before their deadlines.
 }
 
 func anyWork(p *fault.Plan) { *p = p.WithWork("any") }
