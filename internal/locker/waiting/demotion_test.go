@@ -149,3 +149,11 @@ func TestWorkersStopMissingDeadlinesAfterTheDemotionPeriod(t *testing.T) {
 		}
 	}
 }
+
+// b2 acquires long before it is due to be demoted. A remaining timer would keep the Locker's driver running.
+func TestAgentWithoutCallsLeavesNoDemotionTimer(t *testing.T) {
+	w := mustSimulate(t, "a holds x, b1 waits x deadline=1s, 990ms, b2 waits x deadline=1s, 20ms, a unlocks, 100ms", "acquired b2")
+	if next := w.locker("b").machine.NextTick(); !next.IsZero() {
+		t.Errorf("a timer is still set for %v", next.Sub(epoch))
+	}
+}

@@ -1,11 +1,14 @@
 package compatibility_test
 
 import (
+	"context"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/quorumlock/redlock/internal/test/compatibility"
+	"github.com/quorumlock/redlock/internal/test/require"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 const (
@@ -62,6 +65,30 @@ func testSharing(t *testing.T, f fixture) {
 			})
 		}
 	}
+	t.Run("a missed deadline", func(t *testing.T) { testMissedDeadline(t, f) })
+}
+
+// A current client that misses a deadline notifies the other waiters. The release must keep waiting as usual.
+func testMissedDeadline(t *testing.T, f fixture) {
+	const name = allowedPrefix + "missed-deadline"
+	holder := thisTree.start(t, Settings{URLs: f.urls})
+	held := holder.mustLock(exclusive, name)
+	waiter := f.old.start(t, Settings{URLs: f.urls})
+	waiting := waiter.startLock(exclusive, name)
+
+	impatient, err := redlock.Open(f.urls)
+	require.NoError(t, err)
+	defer impatient.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), 2*timeToQueue)
+	defer cancel()
+	_, err = impatient.Lock(ctx, name)
+	require.ErrorIs(t, err, context.DeadlineExceeded)
+	time.Sleep(timeToQueue)
+
+	require.Equal(t, "the waiter has returned", waiting.hasReturned(), false)
+	holder.mustUnlock(name)
+	assertTokenIncreases(t, held.Token, waiting.waitForResult().Token)
+	waiter.mustUnlock(name)
 }
 
 // An application may be rolled back, so the release must work on nodes that this tree has bootstrapped.
