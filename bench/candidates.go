@@ -119,6 +119,9 @@ func lowerFloorByAMinute(client redis.UniversalClient, epochKey string) {
 	floorAt := strings.LastIndex(epoch, "|") + 1
 	floor := must(strconv.ParseInt(epoch[floorAt:], 10, 64)) - time.Minute.Microseconds()
 	abortOnError(client.Set(ctx, epochKey, epoch[:floorAt]+strconv.FormatInt(floor, 10), 0).Err())
+	// The counters hold a copy of the floor. Their key has the same namespace as the epoch.
+	countersKey := strings.Replace(epochKey, keyspace.Epoch, keyspace.Counters, 1)
+	abortOnError(client.ZRem(ctx, countersKey, keyspace.FloorMember).Err())
 }
 
 // newRedlockSubject bootstraps the nodes of l and wraps l as a subject. The options apply only to subject.lock.

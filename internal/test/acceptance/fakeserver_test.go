@@ -13,6 +13,7 @@ import (
 	resp "github.com/alicebob/miniredis/v2/server"
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/redlock"
 )
@@ -262,4 +263,17 @@ func TestNodeThatHasWorkedIsNotMistakenForTwemproxy(t *testing.T) {
 		return command != "PING" && closeConnection(client, command, args)
 	})
 	f.requireErrorMatches(errOf(locker.Lock(f.ctx(), "lock:a", redlock.Wait(500*time.Millisecond))), redlock.ErrNoQuorum)
+}
+
+func TestRestartGuardWorksWithoutTheGTOptionOfZADD(t *testing.T) {
+	f := newFakeServer(t, func(_ *resp.Peer, _ string, args []string) bool {
+		// An unknown option makes ZADD fail in scripts too.
+		for i, arg := range args {
+			args[i] = strings.ReplaceAll(arg, "'GT'", "'UNKNOWN'")
+		}
+		return false
+	})
+	locker := f.mustBootstrap(f.mustOpen(f.open("", redlock.WithoutFencing())))
+	f.mustUnlock(f.mustTryAcquire(locker, "lock:a", redlock.MinHold(week)))
+	require.Equal(t, "nodes that list the placeholder", len(f.nodesWithKey(keyspace.Placeholders)), 1)
 }

@@ -6,8 +6,14 @@
 
 -- keep_floor stores the floor of an epoch among the counters, if there is one. call is redis.call or redis.pcall.
 local function keep_floor(epoch, call)
-  if epoch and epoch.floor then
-    call('ZADD', namespace .. '${counters_key}', 'GT', string.format('%.0f', epoch.floor), '${floor_member}')
+  if not epoch or not epoch.floor then
+    return
+  end
+  -- Redis before 6.2 lacks the GT option of ZADD.
+  local counters = namespace .. '${counters_key}'
+  local kept = tonumber(call('ZSCORE', counters, '${floor_member}')) or 0
+  if kept < epoch.floor then
+    call('ZADD', counters, string.format('%.0f', epoch.floor), '${floor_member}')
   end
 end
 
