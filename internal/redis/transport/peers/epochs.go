@@ -87,10 +87,14 @@ func (v *EpochView) LongestTTL() (longest time.Duration) {
 	return longest
 }
 
-// HasLongLocks reports whether any node has said that it may have long locks (R19) or the placeholders of
-// long MinHolds (R11). A catch-up then has work to do while a quarantine still runs.
+// HasLongLocks reports whether any node has said that it may have long locks (R19).
 func (v *EpochView) HasLongLocks() bool {
-	return v.countReports(func(report epochReport) bool { return report.LongLockTTL > 0 || report.HasPlaceholders }) > 0
+	return v.countReports(func(report epochReport) bool { return report.LongLockTTL > 0 }) > 0
+}
+
+// HasPlaceholders reports whether any node has said that it lists the placeholders of long MinHolds (R11).
+func (v *EpochView) HasPlaceholders() bool {
+	return v.countReports(func(report epochReport) bool { return report.HasPlaceholders }) > 0
 }
 
 // MajorityIsMissing reports whether the nodes that have recently said that they vote are too few for a majority.

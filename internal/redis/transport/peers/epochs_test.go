@@ -163,3 +163,12 @@ func TestLongLocksAreKnownWhileAnyNodeReportsThem(t *testing.T) {
 		}
 	})
 }
+
+func TestPlaceholdersAreNotLongLocks(t *testing.T) {
+	afterReports(t, "a:votes b:votes", func(f *fleet) {
+		f.RecordStatus(&f.members[0], protocol.EpochStatus{MaxTTL: time.Minute, HasPlaceholders: true})
+		if !f.HasPlaceholders() || f.HasLongLocks() {
+			t.Errorf("HasPlaceholders is %v and HasLongLocks is %v", f.HasPlaceholders(), f.HasLongLocks())
+		}
+	})
+}

@@ -81,7 +81,9 @@ func (s *Server) learnFromCheckLocked(reply *protocol.Reply, result wire.Result)
 	// A catch-up corrects the length of a quarantine that comes from an outdated MaxTTL, or from long locks (R19).
 	quarantineRuns := reply.Err == nil
 	lengthMayBeWrong := quarantineRuns && (reply.MaxTTL != s.MaxTTL() || s.epochs.HasLongLocks())
-	if s.options.OnNeedsCatchUp != nil && (reply.Behind || lengthMayBeWrong) {
+	// A catch-up also copies placeholders during the quarantine (R11).
+	needsPlaceholders := quarantineRuns && s.epochs.HasPlaceholders()
+	if s.options.OnNeedsCatchUp != nil && (reply.Behind || lengthMayBeWrong || needsPlaceholders) {
 		s.transport.AfterUnlockLocked(s.options.OnNeedsCatchUp)
 	}
 	if s.options.OnMajorityMissing != nil && s.epochs.MajorityIsMissing(s.options.N) {
