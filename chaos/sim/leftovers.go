@@ -9,19 +9,33 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// recordCopies records which long locks this batch has copied to its master or pruned there (R19). Other clients do
-// that, so the check for leftover keys cannot always blame the Locker that owns the lock.
+// recordCopies records which long locks (R19) and placeholders (R11) this batch has copied to its master or pruned there.
+// Other clients do that, so the check for leftover keys cannot always blame the Locker that owns the lock.
 func (b *batch) recordCopies() {
-	source, hash := wire.ScriptOf(protocol.OpCopyLongLocks)
+	for _, req := range b.requestsOf(protocol.OpCopyLongLocks) {
+		for _, lock := range protocol.CopyLongLocksOf(&req).Locks {
+			b.conn.master.recordCopy(lock)
+		}
+	}
+	for _, req := range b.requestsOf(protocol.OpCopyPlaceholders) {
+		for _, placeholder := range protocol.CopyPlaceholdersOf(&req).Placeholders {
+			b.conn.master.recordCopy(placeholder)
+		}
+	}
+}
+
+// requestsOf returns the requests of one operation in this batch.
+func (b *batch) requestsOf(op protocol.Op) []node.Request {
+	var requests []node.Request
+	source, hash := wire.ScriptOf(op)
 	for _, words := range b.commands {
 		if len(words) < 2 || words[1] != hash && words[1] != source {
 			continue
 		}
 		command, _ := node.ParseCommand(words)
-		for _, lock := range protocol.CopyLongLocksOf(&command.Requests[0]).Locks {
-			b.conn.master.recordCopy(lock)
-		}
+		requests = append(requests, command.Requests...)
 	}
+	return requests
 }
 
 // recordCopy marks the link from the owner of a copied or pruned lock to m.
