@@ -44,11 +44,11 @@ func ExpireOf(req *Request) Expire {
 }
 
 // CopyPlaceholders is a request that sets and lists placeholders on a node, whether or not it votes. It leaves out those
-// whose keys are taken. The node refuses if it is another copy's turn.
+// whose keys are taken. The vote is Refused if it is another copy's turn, but the placeholders are set regardless.
 type CopyPlaceholders struct {
 	// Copier is a random text that is the same in all requests of one copy.
 	Copier string
-	// Turn is for how long the node refuses other copies from now on. With 0 the request only ends the turn.
+	// Turn is for how long this copy has the turn from now on. With 0 the request ends the turn.
 	Turn time.Duration
 	// Placeholders are the placeholders to set. Each must have time left.
 	Placeholders []LongLock

@@ -2,7 +2,7 @@ package claim
 
 // This file puts placeholders that outlast a quarantine on the nodes' lists of placeholders, so that a restarted node gets
 // a copy (R11). The release itself must not list them. Unless a majority has a placeholder, another client can acquire
-// the lock, and copies of the placeholder would then keep restarted nodes from that holder.
+// the lock, and copies of the placeholder could then prevent that client from renewing on restarted nodes.
 
 import (
 	"errors"
@@ -62,8 +62,9 @@ func (m *MinHold) awaitListings(listings []*broadcast.Broadcast) error {
 	return nil
 }
 
-// missedListing reports whether a listing has failed on a node for a reason that Unlock must report. A quarantine is
-// none, because the node then gets a copy of the others' lists. Nor is a missing permission, since MinHold works without the list.
+// missedListing reports whether a listing has failed on a node for a reason that Unlock must report. It ignores a
+// quarantine, because the node gets a copy of the other nodes' lists. It also ignores a missing permission, because
+// MinHold works without the list.
 func missedListing(reply node.Reply) bool {
 	if reply.Err == nil || reply.Permanent || reply.Behind {
 		return false

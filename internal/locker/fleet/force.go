@@ -139,8 +139,8 @@ type fleetReading struct {
 	longestMaxTTL  time.Duration
 	// mayHaveLongLocks lists the nodes that have an entry or a note of a long lock.
 	mayHaveLongLocks []int
-	// withPlaceholders lists the nodes that have placeholders of MinHolds.
-	withPlaceholders []int
+	// marks has the state of each node.
+	marks []protocol.MarkReply
 }
 
 // readFleet reads all nodes. It reads the identities first: a node that restarts afterwards refuses its Vouch, so the
@@ -162,9 +162,7 @@ func (a *Admin) readFleet(ctx context.Context) (fleetReading, error) {
 		if mark.LongLockTTL > 0 {
 			reading.mayHaveLongLocks = append(reading.mayHaveLongLocks, i)
 		}
-		if mark.HasPlaceholders {
-			reading.withPlaceholders = append(reading.withPlaceholders, i)
-		}
+		reading.marks = append(reading.marks, mark)
 	}
 	return reading, nil
 }
@@ -181,12 +179,15 @@ func (r fleetReading) forceVotes(ctx context.Context, maxTTL time.Duration, bega
 
 // spreadPlaceholders copies placeholders to all nodes, which will get no catch-up. A failure only shortens a MinHold.
 func (r fleetReading) spreadPlaceholders(ctx context.Context) {
-	if len(r.withPlaceholders) == 0 {
-		return
+	var all []int
+	for i := range r.marks {
+		all = append(all, i)
 	}
-	for i := range r.admin.group.Size() {
-		if ctx.Err() == nil {
-			_ = r.admin.copyPlaceholders(i, r.withPlaceholders)
+	for _, target := range all {
+		plan := newPlaceholderPlan(target, r.marks, all)
+		plan.isFinal = true
+		if len(plan.sources) > 0 && ctx.Err() == nil {
+			_ = r.admin.copyPlaceholders(plan)
 		}
 	}
 }

@@ -98,12 +98,12 @@ func TestSlowCopyOfPlaceholdersContinuesAfterTheVote(t *testing.T) {
 	})
 }
 
-func TestCopyOfPlaceholdersWaitsBrieflyForItsTurn(t *testing.T) {
+func TestFinalCopyOfPlaceholdersIgnoresAnAbandonedTurn(t *testing.T) {
 	runWithModelNodes(t, func(t *testing.T, admin *Admin, nodes []*modelNode) {
 		leavePlaceholder(dailyJob, nodes...)
 		nodes[0].restartEmpty()
 		time.Sleep(quarantine)
-		nodes[0].execute(protocol.CopyPlaceholders{Copier: "other", Turn: admin.group.Settings.NodeTimeout / 2}.Request())
+		nodes[0].execute(protocol.CopyPlaceholders{Copier: "exited", Turn: admin.copyTurn()}.Request())
 		<-admin.CatchUp(0)
 		require.Equal(t, "has the placeholder", nodes[0].hasPlaceholder(dailyJob), true)
 	})
@@ -133,4 +133,78 @@ func TestForceBootstrapAcceptsAndCopiesPlaceholders(t *testing.T) {
 			require.Equal(t, "has the placeholder", n.hasPlaceholder(dailyJob), true)
 		}
 	})
+}
+
+// Fifty clients that all read every list to its end would overload the nodes.
+func TestCopyOfPlaceholdersStopsWithoutTheTurn(t *testing.T) {
+	for phase, test := range map[string]struct {
+		sinceRestart time.Duration
+		wantPages    int
+	}{
+		"during the quarantine": {sinceRestart: time.Second, wantPages: 0},
+		"after the quarantine":  {sinceRestart: quarantine, wantPages: 1},
+	} {
+		runWithModelNodes(t, func(t *testing.T, admin *Admin, nodes []*modelNode) {
+			leavePlaceholder(dailyJob, nodes...)
+			nodes[0].restartEmpty()
+			time.Sleep(test.sinceRestart)
+			nodes[0].execute(protocol.CopyPlaceholders{Copier: "other", Turn: admin.copyTurn()}.Request())
+			pages := 0
+			for _, source := range nodes[1:] {
+				source.beforePage(1, func() {
+					pages++
+					time.Sleep(2 * admin.group.Settings.NodeTimeout)
+				})
+			}
+			<-admin.CatchUp(0)
+			admin.Wait()
+			require.Equal(t, "pages read "+phase, pages, test.wantPages)
+		})
+	}
+}
+
+// flakyNode times out on the first request of an operation.
+type flakyNode struct {
+	*modelNode
+	op        node.Op
+	hasFailed bool
+}
+
+func (n *flakyNode) Send(req node.Request, done func(node.Reply)) {
+	if req.Op == n.op && !n.hasFailed {
+		n.hasFailed = true
+		done(timedOut)
+		return
+	}
+	n.modelNode.Send(req, done)
+}
+
+func TestPlaceholderIsCopiedFromASourceThatMissesTheFirstPass(t *testing.T) {
+	runWithModelNodes(t, func(t *testing.T, admin *Admin, nodes []*modelNode) {
+		leavePlaceholder(dailyJob, nodes[0], nodes[1])
+		leavePlaceholder("other", nodes...)
+		nodes[0].restartEmpty()
+		time.Sleep(quarantine)
+		admin.group.Nodes[1] = &flakyNode{modelNode: nodes[1], op: protocol.OpMark}
+		<-admin.CatchUp(0)
+		require.Equal(t, "votes", nodes[0].votes(), true)
+		require.Equal(t, "has the placeholder", nodes[0].hasPlaceholder(dailyJob), true)
+	})
+}
+
+func TestPlaceholderIsNotCopiedIfItsKeyHasAnotherHolder(t *testing.T) {
+	for _, holderIsReported := range []bool{true, false} {
+		runWithModelNodes(t, func(t *testing.T, admin *Admin, nodes []*modelNode) {
+			leavePlaceholder(dailyJob, nodes[2])
+			nodes[1].Put(dailyJob, "holder", time.Minute)
+			if !holderIsReported {
+				admin.group.Nodes[1] = &flakyNode{modelNode: nodes[1], op: protocol.OpInspect}
+			}
+			nodes[0].restartEmpty()
+			time.Sleep(quarantine)
+			<-admin.CatchUp(0)
+			require.Equal(t, "votes", nodes[0].votes(), true)
+			require.Equal(t, "has the placeholder", nodes[0].hasPlaceholder(dailyJob), false)
+		})
+	}
 }

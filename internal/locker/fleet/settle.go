@@ -43,15 +43,14 @@ const (
 // With ignoreSilentNodes the long locks come from the nodes that answer, however few; see EndWaitsForSilentNodes. The
 // result is true if this call has let the node vote.
 func (a *Admin) restoreVoteAfterQuarantine(i int, ignoreSilentNodes bool) (settled bool) {
-	answerDeadline := time.Now().Add(4 * a.group.Settings.NodeTimeout)
-	for isFirstPass := true; ; isFirstPass = false {
+	began := time.Now()
+	answerDeadline := began.Add(4 * a.group.Settings.NodeTimeout)
+	for {
 		plan, ok := a.planCatchUp(i)
 		if !ok {
 			return false
 		}
-		if isFirstPass {
-			a.offerPlaceholders(i, plan)
-		}
+		a.offerPlaceholders(i, plan, began)
 		if ignoreSilentNodes && plan.sources == nil {
 			plan.sources = plan.answering
 		}
@@ -109,8 +108,8 @@ type catchUpPlan struct {
 	// answering are the nodes that have answered, including the one that is catching up.
 	answering []int
 
-	// hasPlaceholders is true if a node that has answered lists placeholders of MinHolds.
-	hasPlaceholders bool
+	// marks has the state of each node that has answered.
+	marks []protocol.MarkReply
 }
 
 // planCatchUp queries all nodes, and computes the Settle request that lets node i vote again. It returns false
@@ -163,7 +162,8 @@ func (a *Admin) planCatchUp(i int) (catchUpPlan, bool) {
 		req.Grace = extraWaitIfTooFewVoters
 	}
 	plan.request = req
-	plan.hasPlaceholders = survey.HasPlaceholders || slices.ContainsFunc(others.markReplies, hasPlaceholders)
+	plan.marks = others.markReplies
+	plan.marks[i].HasPlaceholders = survey.HasPlaceholders
 	return plan, true
 }
 
@@ -259,8 +259,6 @@ func (a *Admin) readOtherNodes(i int) otherNodesSummary {
 }
 
 func isVoter(mark protocol.MarkReply) bool { return mark.CaughtUp }
-
-func hasPlaceholders(mark protocol.MarkReply) bool { return mark.HasPlaceholders }
 
 func isAnyNode(protocol.MarkReply) bool { return true }
 

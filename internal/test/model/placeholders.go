@@ -9,6 +9,7 @@ import (
 
 // listPlaceholder mirrors list_placeholder in placeholders.lua.
 func (s *Server) listPlaceholder(entry protocol.Entry, ttl int64) {
+	s.purgePlaceholders()
 	if !s.listsPlaceholder(entry) {
 		s.Data.placeholders[entry] = s.nowMillis() + ttl
 	}
@@ -27,7 +28,7 @@ func (s *Server) endPlaceholder(entry protocol.Entry) {
 	}
 }
 
-// purgePlaceholders removes the expired entries, as watch.lua does.
+// purgePlaceholders removes the expired entries, as watch.lua and list_placeholder do.
 func (s *Server) purgePlaceholders() {
 	maps.DeleteFunc(s.Data.placeholders, func(_ protocol.Entry, expires int64) bool { return expires < s.nowMillis() })
 }
@@ -54,21 +55,20 @@ func (s *Server) holdsOnlyPlaceholders(key string) bool {
 // copyPlaceholders mirrors copyplaceholders.lua.
 func (s *Server) copyPlaceholders(req protocol.CopyPlaceholders) any {
 	copier := &s.Data.placeholderCopier
+	hasTurn := s.nowMillis() > copier.expires || copier.value == req.Copier
 	switch {
-	case s.nowMillis() <= copier.expires && copier.value != req.Copier:
-		return resultNo
-	case req.Turn == 0:
+	case hasTurn && req.Turn == 0:
 		*copier = storedKey{}
-		return resultYes
+	case hasTurn:
+		*copier = storedKey{value: req.Copier, expires: s.nowMillis() + toMillis(req.Turn)}
 	}
-	*copier = storedKey{value: req.Copier, expires: s.nowMillis() + toMillis(req.Turn)}
 	for _, placeholder := range req.Placeholders {
 		wasForced := s.Data.tombstones[tombstone{Entry: placeholder.Entry, kind: protocol.TombstoneOfForce}] >= s.nowMillis()
 		if !wasForced && !s.listsPlaceholder(placeholder.Entry) {
 			s.copyPlaceholder(placeholder)
 		}
 	}
-	return resultYes
+	return boolResult(hasTurn)
 }
 
 func (s *Server) copyPlaceholder(placeholder protocol.LongLock) {

@@ -1,6 +1,7 @@
 -- This script sets the placeholders of MinHolds on a node that may have lost them (R11). It only takes keys that are
--- free or shared, so it displaces no lock, and is safe whether or not the node votes. Clients take turns at this, only to
--- save work. The turn is not that of copylong.lua, for which the node's vote waits.
+-- free or shared, so it displaces no lock, and is safe whether or not the node votes. Clients take turns, only to save
+-- work, so the script also sets the placeholders of a copy that lacks the turn. The turn is separate from the turn of
+-- copylong.lua, for which the node's vote waits.
 --
 -- KEYS[1…n]   the keys of the placeholders
 -- KEYS[n+1]   the epoch, which only tells a cluster or a proxy where the script belongs
@@ -8,18 +9,17 @@
 -- ARGV[2]     for how many ms its turn lasts from now, or 0 to end the turn
 -- ARGV[3]     the eviction state; see evictions.lua
 -- ARGV[4…]    for each placeholder: its value, the ms that it has left, and the number of its key's counter
--- Result      1 if it is done; 0 if it is another copy's turn
+-- Result      0 if it is another copy's turn, else 1
 
 local copier_key = namespace .. '${placeholder_turn}'
 local copier = redis.call('GET', copier_key)
-if copier and copier ~= ARGV[1] then
-  return 0
-elseif ARGV[2] == '0' then
-  redis.call('DEL', copier_key)
-  return 1
-end
+local has_turn = not copier or copier == ARGV[1]
 allow_writes_when_full(copier_key)
-redis.call('SET', copier_key, ARGV[1], 'PX', ARGV[2])
+if has_turn and ARGV[2] == '0' then
+  redis.call('DEL', copier_key)
+elseif has_turn then
+  redis.call('SET', copier_key, ARGV[1], 'PX', ARGV[2])
+end
 
 local restores_listed = may_have_evicted(ARGV[3])
 
@@ -34,8 +34,8 @@ local function needs_copy(key, value)
   return tonumber(forced_until or 0) < now_millis()
 end
 
--- advance_counter does what the first reader of a key must. Readers that join it share the counter as their token, which
--- must not be the token of an earlier writer (R15). They do not share a counter that is missing.
+-- advance_counter raises a key's counter for its first reader. Later readers use the counter as their token, which must
+-- differ from the token of an earlier writer (R15). If the counter is missing, the next reader gets a new token anyway.
 local function advance_counter(member)
   local counters = namespace .. '${counters_key}'
   local token = redis.call('ZSCORE', counters, member)
@@ -65,4 +65,4 @@ for i = 1, #KEYS - 1 do
     copy(KEYS[i], value, ARGV[3 * i + 2], ARGV[3 * i + 3])
   end
 end
-return 1
+return has_turn and 1 or 0

@@ -9,8 +9,15 @@ local function has_placeholders()
   return redis.pcall('PTTL', placeholders_key) == -1
 end
 
+local has_purged_placeholders = false
+
 -- list_placeholder lists a placeholder that expires in ttl ms. An existing entry stays as it is, because each copy
 -- would otherwise add its own latency to the MinHold.
 local function list_placeholder(key, value, ttl)
+  if not has_purged_placeholders then
+    has_purged_placeholders = true
+    -- Short-lived clients exit before their first periodic check, which also purges the list.
+    purge_expired(placeholders_key, 1000)
+  end
   redis.call('ZADD', placeholders_key, 'NX', string.format('%.0f', read_clock_ms() + ttl), list_entry(key, value))
 end
