@@ -100,7 +100,9 @@ func TestSlowCopyOfPlaceholdersContinuesAfterTheVote(t *testing.T) {
 
 func TestFinalCopyOfPlaceholdersIgnoresAnAbandonedTurn(t *testing.T) {
 	runWithModelNodes(t, func(t *testing.T, admin *Admin, nodes []*modelNode) {
-		leavePlaceholder(dailyJob, nodes...)
+		// The copy needs a second request for the placeholder of the second source.
+		leavePlaceholder("other", nodes...)
+		leavePlaceholder(dailyJob, nodes[0], nodes[2])
 		nodes[0].restartEmpty()
 		time.Sleep(quarantine)
 		nodes[0].execute(protocol.CopyPlaceholders{Copier: "exited", Turn: admin.copyTurn()}.Request())
