@@ -31,17 +31,21 @@ func TestMinHoldSurvivesRollingRestartWithShortLivedClients(t *testing.T) {
 		t.leaveWeekLongHold(job, 3)
 		require.NoError(t, job.Close())
 		for _, n := range t.Nodes()[:3] {
-			n.Delay(10 * time.Millisecond)
+			n.Delay(40 * time.Millisecond)
 		}
 		for i, n := range t.Nodes()[:3] {
 			t.restartEmpty(n)
-			require.Eventually(t, hangTimeout, "the node votes", func() bool {
-				time.Sleep(700 * time.Millisecond)
+			for clients := 0; !t.nodeVotes(i); clients++ {
+				if clients == 30 {
+					t.Fatalf("node %d does not vote", i)
+				}
 				client := t.threeNodeLocker(time.Second)
-				_, _ = client.TryLock(t.ctx(), "lock:other")
+				if lock, err := client.TryLock(t.ctx(), "lock:other"); err == nil {
+					_ = lock.Unlock(t.ctx())
+				}
 				_ = client.Close()
-				return t.nodeVotes(i)
-			})
+				time.Sleep(700 * time.Millisecond)
+			}
 		}
 		t.requireHeld(t.threeNodeLocker(time.Second), "lock:a")
 	})
