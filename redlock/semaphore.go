@@ -54,7 +54,8 @@ func (l *Locker) Semaphore(name string, permits int) *Semaphore {
 // is garbage collected is no longer renewed and expires.
 //
 // Waiters are served in arrival order. Without [Fair], a caller may be served ahead of a waiter that arrived up to
-// 50 ms (plus a few round trips) earlier.
+// 50 ms (plus a few round trips) earlier. Under overload, waiters with little time left are served last; see "Waiting"
+// in the package documentation.
 //
 // If the caller already holds every permit and ctx is derived from all of their contexts, Acquire returns [ErrHeld]
 // immediately, because the call would deadlock. A separate goroutine that should wait for a permit must use a context

@@ -333,6 +333,58 @@ func TestEvenOverloadFinishesWork(t *testing.T) {
 	})
 }
 
+// As in the previous test, but each cancelled request takes 25 ms to roll back. Only the error that its function returns
+// to Do shows that the deadline has ended the work.
+func TestEvenOverloadFinishesWorkDespiteSlowCleanup(t *testing.T) {
+	embeddedNodes(1).run(t, func(c *client) {
+		var finished atomic.Int64
+		work := func(ctx context.Context, _ *redlock.Lock) error {
+			select {
+			case <-time.After(200 * ms):
+				finished.Add(1)
+				return nil
+			case <-ctx.Done():
+				time.Sleep(25 * ms)
+				return ctx.Err()
+			}
+		}
+		var calls sync.WaitGroup
+		for range 80 {
+			calls.Go(func() {
+				ctx, cancel := context.WithTimeout(background, sec)
+				defer cancel()
+				_ = c.Do(ctx, "x", work)
+			})
+			time.Sleep(50 * ms)
+		}
+		calls.Wait()
+		c.assertTrue(finished.Load() >= 18, "%d requests finished in 4 s", finished.Load())
+	})
+}
+
+// Five workers take turns, with a context that limits only the wait. Each happens to unlock just after the time at which
+// its cancelled context would have expired. That must not count as a missed deadline.
+func TestReleaseAfterTheDeadlineOfACancelledContextDemotesNoCall(t *testing.T) {
+	embeddedNodes(1).run(t, func(c *client) {
+		var workers sync.WaitGroup
+		for range 5 {
+			workers.Go(func() {
+				for range 4 {
+					ctx, cancel := context.WithTimeout(background, sec)
+					lock, err := blockingLock(c, ctx)
+					cancel()
+					c.assertNoError(err)
+					if err == nil {
+						time.Sleep(200 * ms)
+						c.unlock(lock)
+					}
+				}
+			})
+		}
+		workers.Wait()
+	})
+}
+
 // One release wakes the readers of all Lockers, however many they are.
 func TestEveryReaderIsWoken(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)

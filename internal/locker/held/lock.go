@@ -89,8 +89,8 @@ type Lock struct {
 	// total has grown by the time the lock expires, Reason names the suspension as the cause.
 	totalSuspensionAtGrant time.Duration
 
-	// workDeadline is that of the Acquisition, and never changes.
-	workDeadline *waiting.WorkDeadline
+	// deadlineWatch is nil unless the Acquisition had a WorkDeadline. The pointer never changes.
+	deadlineWatch *deadlineWatch
 
 	// renewal is the state of the regular renewals, checks and repairs.
 	renewal renewalState
@@ -166,7 +166,7 @@ func (t *Table) newLock(ctx context.Context, a Acquisition) *Lock {
 		events:                 eventState{id: a.EventID},
 		permits:                a.Permits,
 		acquiredAfterQueueing:  a.Queued,
-		workDeadline:           a.WorkDeadline,
+		deadlineWatch:          newDeadlineWatch(ctx, a.WorkDeadline),
 		isLease:                a.Options.LeaseGiven,
 		acquiredAt:             now,
 		acquiredAtOnGoClock:    t.group.Clock.ToGoTime(now),

@@ -174,8 +174,8 @@ func (l *Lock) releaseKeys() {
 		return
 	}
 
-	if l.workDeadline != nil && final == stateReleased {
-		l.table.waiters.HolderReleased(l.workDeadline)
+	if final == stateReleased {
+		l.reportReleaseToWaiters()
 	}
 	if minHold != nil {
 		go minHold.Settle()

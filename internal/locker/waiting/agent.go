@@ -148,6 +148,7 @@ func (a *agent) addCall(c *Call, value string) *queueEntry {
 	a.notifyIfBlocked(entry)
 	a.pollIfTooFewEntriesOnNodes()
 	a.pollIfExpiredOnArrival(entry)
+	a.retryPollBeforeDeadline(c)
 	return entry
 }
 

@@ -70,10 +70,13 @@ func (c *Call) WorkDeadline(now time.Time, topic Topic) *WorkDeadline {
 
 // HolderReleased starts a demotion period if a deadline has just ended a holder's work. An overloaded queue may give no
 // other sign, because each call can acquire shortly before its deadline when the previous holder is cancelled.
-func (m *Machine) HolderReleased(now time.Time, deadline *WorkDeadline) {
+// workHasFailed is true if the work is known to have run under that deadline and to have failed. The holder may then
+// have taken any time to clean up.
+func (m *Machine) HolderReleased(now time.Time, deadline *WorkDeadline, workHasFailed bool) {
 	m.now = now
 	overrun := now.Sub(deadline.at)
-	if m.closed || overrun < 0 || overrun > deadline.limit/cancelledWorkDivisor {
+	wasEndedByDeadline := overrun >= 0 && (workHasFailed || overrun <= deadline.limit/cancelledWorkDivisor)
+	if m.closed || !wasEndedByDeadline {
 		return
 	}
 	a := m.agentFor(deadline.topic)

@@ -209,6 +209,14 @@ func (a *agent) delayAfterFailedPoll() time.Duration {
 	return min(exponentialDelay(a.consecutiveFailedPolls), a.longestPollBackoff())
 }
 
+// retryPollBeforeDeadline shortens the backoff for a new call with a short time limit. The nodes may have recovered, and
+// the call would otherwise time out without having contacted them.
+func (a *agent) retryPollBeforeDeadline(c *Call) {
+	if a.state == agentLostQuorum && !c.Deadline.IsZero() {
+		a.retryPollWithin(max(c.Deadline.Sub(a.now())/2, recoveryPollInterval/2))
+	}
+}
+
 // longestPollBackoff returns the limit of that backoff, which never exceeds a heartbeat.
 func (a *agent) longestPollBackoff() time.Duration {
 	heartbeat := a.machine.cfg.Heartbeat

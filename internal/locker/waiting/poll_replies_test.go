@@ -172,7 +172,7 @@ func TestCallsDoNotShortenTheBackoffWithoutAQuorum(t *testing.T) {
 			topic, _, _ := strings.Cut(strings.TrimSuffix(request, "+y"), " ")
 			actions := []string{fmt.Sprintf("z seizes %s 9s, b0 waits %s, 10ms, b behind 12, 3s", topic, request)}
 			for n := 1; n <= 200; n++ {
-				actions = append(actions, fmt.Sprintf("b%d waits %s wait=22ms, 5ms", n, request))
+				actions = append(actions, fmt.Sprintf("b%d waits %s wait=222ms, 5ms", n, request))
 			}
 			name, _, _ := strings.Cut(topic, "/")
 			mustSimulate(t, strings.Join(actions, ", "), fmt.Sprintf("b polls %s from=3010ms times=4..11", name))
@@ -185,5 +185,13 @@ func TestQuarantineOfOneNodeDoesNotProlongTheBackoff(t *testing.T) {
 	for quitAfter := 1500; quitAfter < 1900; quitAfter += 40 {
 		outage := fmt.Sprintf("z seizes x 1s, b1 waits x, 100ms, b quarantined 60s 1, b cut 2, %dms, b1 quits", quitAfter)
 		mustSimulate(t, outage+", 500ms, b well 2, 500ms, b2 waits x, 300ms", "acquired b2")
+	}
+}
+
+// The nodes recover at different points of the backoff, which has grown to 250 ms.
+func TestCallWithAShortDeadlineIsServedAfterAnOutage(t *testing.T) {
+	for outage := 3000; outage < 3250; outage += 50 {
+		actions := fmt.Sprintf("z seizes p/2 1s 123 0-1, b1 waits p/2, 10ms, b cut 12, %dms, b well", outage)
+		mustSimulate(t, actions+", b2 waits p/2 wait=200ms, 200ms", "b2 acquires")
 	}
 }

@@ -183,7 +183,7 @@ func (c *caller) unlock(how unlockMode) {
 	}
 	if c.workDeadline != nil {
 		c.w.checker.recordDeparture(c)
-		c.locker.machine.HolderReleased(c.w.now, c.workDeadline)
+		c.locker.machine.HolderReleased(c.w.now, c.workDeadline, false)
 		c.locker.applyEffects()
 	}
 }

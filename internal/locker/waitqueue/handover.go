@@ -55,8 +55,8 @@ func (d *Driver) SuccessorOfPermit(c *claim.Claim, permits int, holderQueued boo
 }
 
 // HolderReleased says that a call which had little time left when it acquired has released its lock or permit.
-func (d *Driver) HolderReleased(deadline *waiting.WorkDeadline) {
-	d.runOnMachineAndApplyEffects(func(now time.Time) { d.machine.HolderReleased(now, deadline) })
+func (d *Driver) HolderReleased(deadline *waiting.WorkDeadline, workHasFailed bool) {
+	d.runOnMachineAndApplyEffects(func(now time.Time) { d.machine.HolderReleased(now, deadline, workHasFailed) })
 }
 
 func (d *Driver) recordHandOver(topic waiting.Topic) {
