@@ -53,8 +53,8 @@ type endpoint struct {
 	// replication is the last reading.
 	replication   servercheck.Replication
 	mostFollowers int
-	// mayHaveHadReplica is false while the server has had no replica, and any backlog has appeared under the eyes of the
-	// periodic check. Such a backlog comes from a backup.
+	// mayHaveHadReplica is false if the server has listed no replica and had no backlog at the handshake. A backlog that
+	// appears later without a replica comes from a backup.
 	mayHaveHadReplica bool
 	// hasSeenReplica says that some server at the address has listed a replica. It is never reset, because that replica
 	// may still be promoted after its master has restarted or freed its backlog.
@@ -197,9 +197,11 @@ func (e *endpoint) recordReplicationLocked(runID string, replication servercheck
 		e.mayHaveHadReplica = true
 		e.hasSeenReplica = true
 	}
-	if e.canOpenNewConnection() {
+	switch {
+	case !e.hasSeenReplica: // A backlog alone may come from a backup, which is no reason to warn.
+	case e.canOpenNewConnection():
 		e.warnLocked(errHasReplicas)
-	} else {
+	default:
 		e.warnLocked(errHasReplicasAndCannotFollow)
 	}
 	switch {
@@ -223,7 +225,7 @@ func (e *endpoint) markReplacedLocked(replication servercheck.Replication) {
 // follow. Without the restart guard, nothing is promised after a failover.
 func (e *endpoint) warnLocked(warning error) {
 	isReported := errors.Is(e.lastWarning, warning)
-	if isReported || !e.hasSeenReplica || !e.options.Guard || e.options.OnReplicas == nil {
+	if isReported || !e.options.Guard || e.options.OnReplicas == nil {
 		return
 	}
 	e.lastWarning = warning
@@ -270,15 +272,19 @@ func (e *endpoint) lookForSuccessor(runID string, current servercheck.Replicatio
 	} else {
 		e.failedLooks = 0
 	}
+	isMaster := otherRunID != "" && !other.IsReplica
 	// A stale DNS record must not lead back to the old master.
-	isSuccessor := otherRunID != "" && !other.IsReplica && !current.Succeeds(other)
+	isSuccessor := isMaster && !current.Succeeds(other)
 	switch {
 	case otherRunID == runID:
 		e.confirmedRunID = runID
 	case e.runID != runID, e.ctx.Err() != nil: // The result is out of date.
-	case e.failedLooks == 1: // The retry decides.
+	case e.failedLooks == 1: // One failure may be transient, so the node waits for the next look.
 	case e.target.Pooled && e.confirmedRunID != runID:
-		e.warnLocked(errHasReplicasAndCannotFollow)
+		// The node never sees a replica that was promoted before it connected, so another master is evidence enough.
+		if e.hasSeenReplica || isMaster {
+			e.warnLocked(errHasReplicasAndCannotFollow)
+		}
 	case isSuccessor:
 		e.markReplacedLocked(current)
 		e.leaveOldServerLocked()

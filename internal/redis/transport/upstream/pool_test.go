@@ -101,6 +101,19 @@ func TestPooledNodeFollowsOnlyItsOwnAddress(t *testing.T) {
 	}
 }
 
+func TestPooledNodeWarnsIfItsAddressSwitchedBeforeItConnected(t *testing.T) {
+	runInBubble(t, "the old master has only a backlog", func(t *testing.T) {
+		var warnings []error
+		options := Options{Rules: guarded, OnReplicas: func(_ string, err error) { warnings = append(warnings, err) }}
+		address := &fakeClient{route: []*fakeRedis{newPromotedReplica()}}
+		oldMaster := newMaster("a").withReply("info replication", "role:master\nmaster_replid:a\nrepl_backlog_active:1\n")
+		f := newFixture(t, config{options: options, target: driver.Target{Pooled: true}, address: address}, oldMaster)
+		f.mustConnect()
+		f.runChecks(2 * routineLookInterval)
+		requireSliceEqual(t, "warnings", warnings, []error{errHasReplicasAndCannotFollow})
+	})
+}
+
 func TestOneFailedLookCausesNoWarning(t *testing.T) {
 	runInBubble(t, "first look", func(t *testing.T) {
 		unreachable := newMaster("a").withReply("info server", io.EOF)
