@@ -3,6 +3,8 @@ package fleet
 // This file performs one copy of placeholders (R11).
 
 import (
+	"cmp"
+	"context"
 	"crypto/rand"
 	"errors"
 	"slices"
@@ -14,7 +16,13 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-var errPlaceholderUnchecked = errors.New("a node did not report the holder of a placeholder's key")
+// maxPlaceholderAttempts is how often one copy tries a placeholder whose key has another value on some node.
+const maxPlaceholderAttempts = 4
+
+var (
+	errPlaceholderUnchecked = errors.New("a node did not report the holder of a placeholder's key")
+	errPlaceholderContested = errors.New("a node has another value in a placeholder's key")
+)
 
 // placeholderPlan has the roles of the nodes in a copy of placeholders.
 type placeholderPlan struct {
@@ -114,43 +122,91 @@ func (c *placeholderCopy) copyFrom(source int) error {
 			break
 		}
 		var placeholders []protocol.LongLock
-		var entries []protocol.Entry
 		for _, placeholder := range page.Locks {
 			if placeholder.Left > 0 && !c.seen[placeholder.Entry] {
 				c.seen[placeholder.Entry] = true
 				placeholders = append(placeholders, placeholder)
-				entries = append(entries, placeholder.Entry)
 			}
 		}
-		// The target's own placeholders need no check, because restoring them spreads nothing.
-		if source != c.target {
-			placeholders = c.withoutStale(placeholders)
+		if source == c.target {
+			// The target's own placeholders need no check, because restoring them spreads nothing.
+			err = c.write(placeholders)
+		} else {
+			err = c.checkAndWrite(placeholders)
 		}
-		if err := c.write(placeholders); err != nil {
+		if err != nil {
 			return err
 		}
 		// The tombstones are read after the write, so that they also show a ForceUnlock that has overtaken it.
-		c.admin.releaseEnded(entries)
+		c.admin.releaseEnded(entriesOfPlaceholders(placeholders))
 	}
 	return nil
 }
 
-// withoutStale removes the placeholders whose MinHold may have ended on the other nodes. A copy of such a placeholder
-// would keep the next holder from repairing its lock on the target, and a rolling restart would then cost it the lock.
+func entriesOfPlaceholders(placeholders []protocol.LongLock) []protocol.Entry {
+	var entries []protocol.Entry
+	for _, placeholder := range placeholders {
+		entries = append(entries, placeholder.Entry)
+	}
+	return entries
+}
+
+// checkAndWrite copies the placeholders, except those whose MinHold may have ended on the other nodes. A copy of such a
+// placeholder would keep the next holder from repairing its lock on the target, and a rolling restart would then cost it
+// the lock. A failing TryLock briefly stores its value on every node that lacks the placeholder, so a placeholder that
+// meets another value on a witness or on the target is tried again.
 //
 // The check may be outdated when the copy arrives, even after the target has resumed voting. A holder that has acquired
 // the lock in between keeps all its nodes, because the copy takes no key that is in use.
-func (c *placeholderCopy) withoutStale(placeholders []protocol.LongLock) []protocol.LongLock {
-	holdersByKey := c.readHolders(placeholders)
+func (c *placeholderCopy) checkAndWrite(placeholders []protocol.LongLock) error {
+	first := c.readHolders(placeholders, c.witnesses)
+	latest := first
+	for attempt := 1; ; attempt++ {
+		var current, contested []protocol.LongLock
+		for _, placeholder := range placeholders {
+			switch c.classify(placeholder.Value, first[placeholder.Key], latest[placeholder.Key]) {
+			case placeholderCurrent:
+				current = append(current, placeholder)
+			case placeholderContested:
+				contested = append(contested, placeholder)
+			case placeholderUnchecked:
+				c.failure = errPlaceholderUnchecked
+			case placeholderStale:
+			}
+		}
+		if err := c.write(current); err != nil {
+			return err
+		}
+		placeholders = append(contested, c.missingOnTarget(current)...)
+		if len(placeholders) == 0 {
+			return nil
+		}
+		if attempt == maxPlaceholderAttempts {
+			c.failure = cmp.Or(c.failure, errPlaceholderContested)
+			return nil
+		}
+		// The pauses leave half of the time that the catch-up waits for the requests.
+		pause := c.admin.group.Settings.NodeTimeout / (2 * maxPlaceholderAttempts)
+		if c.admin.group.Sleep(context.Background(), pause) != nil {
+			return nil // The Locker is closing, but the caller still has to check the tombstones.
+		}
+		latest = c.readHolders(placeholders, c.witnesses)
+	}
+}
+
+// missingOnTarget returns the placeholders that the target reports not to have.
+func (c *placeholderCopy) missingOnTarget(placeholders []protocol.LongLock) []protocol.LongLock {
+	holdersByKey := c.readHolders(placeholders, []int{c.target})
 	return slices.DeleteFunc(placeholders, func(placeholder protocol.LongLock) bool {
-		return c.mayBeStale(placeholder.Value, holdersByKey[placeholder.Key])
+		holders := holdersByKey[placeholder.Key]
+		return holders.Votes[c.target] == quorum.Unknown || hasValue(&holders.Replies[c.target], placeholder.Value)
 	})
 }
 
-// readHolders asks the witnesses about the key of each placeholder.
-func (c *placeholderCopy) readHolders(placeholders []protocol.LongLock) map[string]broadcast.Tally {
+// readHolders asks the given nodes about the key of each placeholder.
+func (c *placeholderCopy) readHolders(placeholders []protocol.LongLock, nodes []int) map[string]broadcast.Tally {
 	skip := slices.Repeat([]quorum.Vote{quorum.Unknown}, c.admin.group.Size())
-	for _, i := range c.witnesses {
+	for _, i := range nodes {
 		skip[i] = quorum.Pending
 	}
 	gatherByKey := make(map[string]*broadcast.Broadcast)
@@ -169,25 +225,58 @@ func (c *placeholderCopy) readHolders(placeholders []protocol.LongLock) map[stri
 	return holdersByKey
 }
 
-// mayBeStale reports whether a witness has another holder, or so many voters lack the placeholder that it cannot be on a
-// majority. If a voter does not answer, the placeholder is left to a later copy.
-func (c *placeholderCopy) mayBeStale(value string, holders broadcast.Tally) bool {
-	lacking := 0
+// placeholderStatus is what the replies of the witnesses show about a placeholder.
+type placeholderStatus int
+
+const (
+	// placeholderCurrent means that a majority has the placeholder, or that nothing shows it to be stale.
+	placeholderCurrent placeholderStatus = iota
+	// placeholderUnchecked means that a voter has not answered, so that the placeholder is left to a later copy.
+	placeholderUnchecked
+	// placeholderStale means that so many voters lack the placeholder that it cannot be on a majority.
+	placeholderStale
+	// placeholderContested means that a witness has had the same conflicting holder since the first inspection.
+	placeholderContested
+)
+
+// classify takes the first and the latest inspection of a placeholder's key, which may be the same.
+func (c *placeholderCopy) classify(value string, first, latest broadcast.Tally) placeholderStatus {
+	var having, lacking int
+	var isUnchecked, isContested bool
 	for _, i := range c.witnesses {
-		reply := &holders.Replies[i]
+		reply := &latest.Replies[i]
 		isVoter := slices.Contains(c.voters, i)
 		switch {
-		case isVoter && holders.Votes[i] == quorum.Unknown:
-			c.failure = errPlaceholderUnchecked
-			return true
-		case reply.Holder == value || slices.Contains(reply.Readers, value):
-		case hasConflictingHolder(reply, value):
-			return true
+		case hasValue(reply, value):
+			having++
+			continue
+		case isVoter && latest.Votes[i] == quorum.Unknown:
+			isUnchecked = true
 		case isVoter:
 			lacking++
 		}
+		mayHavePersisted := first.Votes[i] == quorum.Unknown || first.Replies[i].Holder == reply.Holder
+		if mayHavePersisted && hasConflictingHolder(reply, value) {
+			isContested = true
+		}
 	}
-	return !c.admin.hasMajorityWithout(lacking)
+	switch {
+	case having >= c.admin.group.Majority():
+		return placeholderCurrent
+	case isUnchecked:
+		return placeholderUnchecked
+	case !c.admin.hasMajorityWithout(lacking):
+		return placeholderStale
+	case isContested:
+		return placeholderContested
+	default:
+		return placeholderCurrent
+	}
+}
+
+// hasValue reports whether the reply to an Inspect shows the value as a holder of the key.
+func hasValue(reply *node.Reply, value string) bool {
+	return reply.Holder == value || slices.Contains(reply.Readers, value)
 }
 
 // hasConflictingHolder takes the reply to an Inspect that lacks the value, and reports whether the key has a holder

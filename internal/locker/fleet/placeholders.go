@@ -6,6 +6,7 @@ package fleet
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -17,32 +18,39 @@ type placeholderCopyRecord struct {
 	began time.Time
 	plan  placeholderPlan
 
-	// done is closed when the copy has ended. failed may be read after that.
-	done   chan struct{}
-	failed bool
+	// done is closed when the copy has ended. err may be read after that.
+	done chan struct{}
+	err  error
 }
 
+// maxContestedCopiesPerQuarantine limits the copies that a lasting conflict causes, because each reads all lists.
+const maxContestedCopiesPerQuarantine = 4
+
 // offerPlaceholders starts a copy to node i if any node lists placeholders. catchUpBegan is when the calling job began.
+// It waits at most maxWait, and returns how long it has waited.
 //
 // Each client copies twice, because applications that share the nodes may each have access only to their own keys. The
 // copy during the quarantine has time for many placeholders. The final copy adds those that were listed late, or whose
 // keys were still taken. The catch-up waits up to one node timeout for the final copy, in case no client ran during the
 // quarantine.
-func (a *Admin) offerPlaceholders(i int, catchUp catchUpPlan, catchUpBegan time.Time) {
+func (a *Admin) offerPlaceholders(i int, catchUp catchUpPlan, catchUpBegan time.Time, maxWait time.Duration) time.Duration {
 	plan := newPlaceholderPlan(i, catchUp.marks, catchUp.answering)
 	if len(plan.sources) == 0 {
-		return
+		return 0
 	}
 	plan.isFinal = catchUp.survey.State == protocol.StateValid
 	record := a.startPlaceholderCopy(plan, catchUpBegan)
-	if plan.isFinal {
-		wait := time.Until(record.began.Add(a.group.Settings.NodeTimeout))
-		_ = a.group.AwaitUntil(context.Background(), record.done, time.After(wait))
+	wait := min(maxWait, time.Until(record.began.Add(a.group.Settings.NodeTimeout)))
+	if !plan.isFinal || wait <= 0 {
+		return 0
 	}
+	waitBegan := time.Now()
+	_ = a.group.AwaitUntil(context.Background(), record.done, time.After(wait))
+	return time.Since(waitBegan)
 }
 
-// startPlaceholderCopy starts a copy in the background, unless the latest makes it unnecessary. It returns the record
-// of the copy that applies.
+// startPlaceholderCopy starts a copy in the background, and returns its record. If the previous copy to the target
+// covers the plan and needs no repeating, it returns the record of that copy instead.
 func (a *Admin) startPlaceholderCopy(plan placeholderPlan, catchUpBegan time.Time) *placeholderCopyRecord {
 	a.catchUpMu.Lock()
 	defer a.catchUpMu.Unlock()
@@ -54,7 +62,7 @@ func (a *Admin) startPlaceholderCopy(plan placeholderPlan, catchUpBegan time.Tim
 	record := &placeholderCopyRecord{began: time.Now(), plan: plan, done: make(chan struct{})}
 	a.placeholderCopyByNode[plan.target] = record
 	a.placeholderCopies.Go(func() {
-		record.failed = a.copyPlaceholders(plan) != nil
+		record.err = a.copyPlaceholders(plan)
 		close(record.done)
 	})
 	return record
@@ -72,7 +80,11 @@ func (r *placeholderCopyRecord) covers(plan placeholderPlan) bool {
 func (r *placeholderCopyRecord) needsRepeating(catchUpBegan time.Time, shortestQuarantine time.Duration) bool {
 	select {
 	case <-r.done:
-		return r.failed && r.began.Before(catchUpBegan) || time.Since(r.began) >= shortestQuarantine
+		age := time.Since(r.began)
+		if errors.Is(r.err, errPlaceholderContested) && age < shortestQuarantine/maxContestedCopiesPerQuarantine {
+			return false
+		}
+		return r.err != nil && r.began.Before(catchUpBegan) || age >= shortestQuarantine
 	default:
 		return false
 	}

@@ -210,3 +210,72 @@ func TestPlaceholderIsNotCopiedIfItsKeyHasAnotherHolder(t *testing.T) {
 		})
 	}
 }
+
+// hookedNode calls a function before it executes each request of an operation.
+type hookedNode struct {
+	*modelNode
+	op     node.Op
+	before func()
+}
+
+func (n hookedNode) Send(req node.Request, done func(node.Reply)) {
+	if req.Op == n.op {
+		n.before()
+	}
+	n.modelNode.Send(req, done)
+}
+
+func TestPlaceholderIsCopiedDespiteTheValuesOfFailingAttempts(t *testing.T) {
+	runWithModelNodes(t, func(t *testing.T, admin *Admin, nodes []*modelNode) {
+		leavePlaceholder(dailyJob, nodes[2])
+		attempts := 0
+		admin.group.Nodes[1] = hookedNode{nodes[1], protocol.OpInspect, func() {
+			attempts++
+			nodes[1].Put(dailyJob, strconv.Itoa(attempts), time.Second)
+		}}
+		nodes[0].restartEmpty()
+		time.Sleep(quarantine)
+		<-admin.CatchUp(0)
+		require.Equal(t, "has the placeholder", nodes[0].hasPlaceholder(dailyJob), true)
+	})
+}
+
+func TestPlaceholderIsCopiedIfItsKeyIsBrieflyTakenOnTheTarget(t *testing.T) {
+	runWithModelNodes(t, func(t *testing.T, admin *Admin, nodes []*modelNode) {
+		leavePlaceholder(dailyJob, nodes...)
+		nodes[0].restartEmpty()
+		time.Sleep(quarantine)
+		nodes[0].Put(dailyJob, "attempt", 10*time.Millisecond)
+		<-admin.CatchUp(0)
+		require.Equal(t, "has the placeholder", nodes[0].hasPlaceholder(dailyJob), true)
+	})
+}
+
+func TestContestedCopyOfPlaceholdersIsRepeatedAfterAPause(t *testing.T) {
+	runWithModelNodes(t, func(t *testing.T, admin *Admin, nodes []*modelNode) {
+		const pause = quarantine / maxContestedCopiesPerQuarantine
+		leavePlaceholder(dailyJob, nodes[2])
+		nodes[1].Put(dailyJob, "leftover", pause/4)
+		nodes[0].restartEmpty()
+		for _, want := range []bool{false, false, true} {
+			<-admin.CatchUp(0)
+			time.Sleep(pause / 2)
+			require.Equal(t, "has the placeholder", nodes[0].hasPlaceholder(dailyJob), want)
+		}
+	})
+}
+
+func TestCatchUpWaitsOneNodeTimeoutForAllFinalCopies(t *testing.T) {
+	runWithModelNodes(t, func(t *testing.T, admin *Admin, nodes []*modelNode) {
+		leavePlaceholder(dailyJob, nodes...)
+		nodes[0].restartEmpty()
+		time.Sleep(quarantine)
+		admin.group.Nodes[0] = hookedNode{nodes[0], protocol.OpCopyPlaceholders, func() { time.Sleep(time.Second) }}
+		admin.group.Nodes[1] = &flakyNode{modelNode: nodes[1], op: protocol.OpMark}
+		began := time.Now()
+		<-admin.CatchUp(0)
+		// The second node timeout is the pause between the two passes.
+		require.Equal(t, "delay", time.Since(began), 2*admin.group.Settings.NodeTimeout)
+		admin.Wait()
+	})
+}

@@ -45,12 +45,13 @@ const (
 func (a *Admin) restoreVoteAfterQuarantine(i int, ignoreSilentNodes bool) (settled bool) {
 	began := time.Now()
 	answerDeadline := began.Add(4 * a.group.Settings.NodeTimeout)
+	placeholderWaitLeft := a.group.Settings.NodeTimeout
 	for {
 		plan, ok := a.planCatchUp(i)
 		if !ok {
 			return false
 		}
-		a.offerPlaceholders(i, plan, began)
+		placeholderWaitLeft -= a.offerPlaceholders(i, plan, began, placeholderWaitLeft)
 		if ignoreSilentNodes && plan.sources == nil {
 			plan.sources = plan.answering
 		}

@@ -82,3 +82,13 @@ func TestStalePlaceholderIsNotCopied(t *testing.T) {
 		require.NoError(t, context.Cause(lock.Context()))
 	}, redlocktest.Proxied())
 }
+
+func TestMinHoldOnAMajorityIsCopiedDespiteAnotherValue(t *testing.T) {
+	runOnFiveSimulatedNodes(t, func(t *fixture) {
+		locker := t.mustBootstrap(t.shortQuarantineLocker(t.Clients(), lowMaxTTL))
+		t.leaveWeekLongHold(locker, 5)
+		require.NoError(t, t.Node(4).Client().Set(t.ctx(), "lock:a", "leftover", time.Hour).Err())
+		t.rollingRestartEmpty(0)
+		require.Equal(t, "value on the restarted node", t.mustGet(t.Node(0), "lock:a"), t.mustGet(t.Node(1), "lock:a"))
+	}, redlocktest.Proxied())
+}
