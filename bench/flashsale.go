@@ -69,7 +69,7 @@ func flashSaleSuite(r *run) {
 	}
 	for _, nodes := range []int{1, 5} {
 		for _, processes := range []int{1, 3, 20} {
-			row := plural(nodes, "node") + ", " + plural(processes, "client")
+			row := plural(nodes, "nodes") + ", " + plural(processes, "clients")
 			if !r.selects(row) {
 				continue
 			}
@@ -79,8 +79,9 @@ func flashSaleSuite(r *run) {
 			}
 		}
 	}
-	r.note("Each cell has the finished requests as a percentage of those that are possible, for work and load of %v. "+
-		"Requests arrive at random times, and each has a deadline of %v. %s", saleLoads, saleDeadline, r.setupNote())
+	r.note("Each cell has the finished requests as a percentage of those that are possible, for work and load of %v / %v / "+
+		"%v. Requests arrive at random times, and each has a deadline of %v. %s",
+		saleLoads[0], saleLoads[1], saleLoads[2], saleDeadline, r.setupNote())
 }
 
 func (r *run) setSaleCell(row, column string, rounds series) {
@@ -93,7 +94,7 @@ func (r *run) setSaleCell(row, column string, rounds series) {
 	r.set(row, column, "${short.0} / ${medium.0} / ${long.0} %|${surplus.0} excess holders", n)
 }
 
-// sell runs all loads concurrently on a new fleet, each with a lock of its own. The results are keyed by load.
+// sell runs all loads on a new fleet, each with a lock of its own. The results are keyed by load.
 func (s seller) sell(nodes, processes int, window time.Duration) numbers {
 	fleet := startFleet(nodes)
 	defer fleet.Close()
@@ -104,20 +105,27 @@ func (s seller) sell(nodes, processes int, window time.Duration) numbers {
 		defer host.close()
 		hosts = append(hosts, host.lock)
 	}
-	sales := make([]*sale, len(saleLoads))
-	var running sync.WaitGroup
-	for i, load := range saleLoads {
-		m, ctx := newMeter(s.holders, saleWarmup, window)
-		sales[i] = &sale{load: load, name: uniqueName(), meter: m}
-		running.Go(func() { sales[i].run(ctx, hosts) })
-	}
-	running.Wait()
+	// The first load runs alone, because it keeps one of two cores busy. The others share their time.
+	sales := slices.Concat(s.runSales(hosts, window, saleLoads[:1]), s.runSales(hosts, window, saleLoads[1:]))
 	n := numbers{violationsKey: 0}
 	for _, sale := range sales {
 		n[sale.load.String()] = sale.percentFinished()
 		n.add(violationsKey, float64(sale.meter.violations.Load()))
 	}
 	return n
+}
+
+// runSales runs the loads concurrently, and returns when all their requests have ended.
+func (s seller) runSales(hosts []acquireFunc, window time.Duration, loads []saleLoad) []*sale {
+	sales := make([]*sale, len(loads))
+	var running sync.WaitGroup
+	for i, load := range loads {
+		m, ctx := newMeter(s.holders, saleWarmup, window)
+		sales[i] = &sale{load: load, name: uniqueName(), meter: m}
+		running.Go(func() { sales[i].run(ctx, hosts) })
+	}
+	running.Wait()
+	return sales
 }
 
 // sale is one overloaded lock or semaphore.
