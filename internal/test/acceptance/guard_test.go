@@ -212,7 +212,7 @@ func TestNoExtraRoundTrips(t *testing.T) {
 		"set": cycles, "zadd": cycles, "del": cycles, "exists": 2 * cycles,
 	}
 	// The Locker's periodic check of a node adds these calls.
-	perSecond := map[string]int{"evalsha": 1, "info": 3, "get": 2, "pttl": 2, "exists": 1, "zadd": 1}
+	perSecond := map[string]int{"evalsha": 1, "info": 3, "get": 2, "pttl": 2, "exists": 1, "zscore": 1}
 	runOnServers(t, 3, func(t *fixture) {
 		locker := t.newLocker(minuteTTL)
 		t.mustUnlock(t.mustAcquireOnAllNodes(locker, "lock:first"))
