@@ -3,6 +3,7 @@ package fleet
 import (
 	"fmt"
 	"strconv"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -32,6 +33,8 @@ var rules = node.Rules{Guard: true, Fencing: true, MaxTTL: quarantine, MinQuaran
 type modelNode struct {
 	model.Server
 	name string
+	// mu guards the server and before, because placeholders are copied concurrently with the catch-up.
+	mu sync.Mutex
 	// before, if set, is called before each request of the catch-up.
 	before func(req node.Request)
 }
@@ -39,13 +42,18 @@ type modelNode struct {
 func (n *modelNode) Addr() string { return n.name }
 
 func (n *modelNode) Send(req node.Request, done func(node.Reply)) {
-	if n.before != nil {
-		n.before(req)
+	n.mu.Lock()
+	before := n.before
+	n.mu.Unlock()
+	if before != nil {
+		before(req)
 	}
 	done(n.execute(req))
 }
 
 func (n *modelNode) execute(req node.Request) node.Reply {
+	n.mu.Lock()
+	defer n.mu.Unlock()
 	return wire.ParseReply(&req, wire.Result{Value: n.Answer(&rules, &req)}, &rules)
 }
 
@@ -66,12 +74,16 @@ func (n *modelNode) releaseAsOlderClient(key string) {
 
 // restartEmpty makes the node lose its data, and starts its quarantine.
 func (n *modelNode) restartEmpty() {
+	n.mu.Lock()
 	n.Data = model.NewData()
+	n.mu.Unlock()
 	n.restartWithData()
 }
 
 // restartWithData starts the node's quarantine.
 func (n *modelNode) restartWithData() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
 	n.Identity += "0"
 	n.Start(n.Identity)
 	n.Quarantine(rules, quarantine)
@@ -79,6 +91,8 @@ func (n *modelNode) restartWithData() {
 
 // beforePage calls f before the node reads the given page of its list. Pages count from 1, across readings.
 func (n *modelNode) beforePage(number int, f func()) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
 	n.before = func(req node.Request) {
 		if req.Op != protocol.OpReadLongLocks {
 			return

@@ -23,6 +23,8 @@ func leavePlaceholder(key string, nodes ...*modelNode) {
 }
 
 func (n *modelNode) hasPlaceholder(key string) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
 	value, _ := n.Get(key)
 	return value == "ended"
 }
