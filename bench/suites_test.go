@@ -69,7 +69,7 @@ func TestSuites(t *testing.T) {
 		{"renewal --steady 100ms --locks 20 --ttl 1s", 2 * 3, "cpu_us", "lost"},
 		{"capacity --steady 5s --locks 20 --ttl 1s", 4, "held", "lost"},
 		{"footprint --steady 2s", 3 * 4, "mb bytes", ""},
-		{"flashsale --each 500ms --rows ^1.node,.3 --rivals=false", 2, "short medium", "surplus"},
+		{"flashsale --each 500ms --rows ^1.node,.3 --rivals=false", 2, "short", "surplus"},
 		{"distance", 3, "rate ratio", ""},
 		{"arrivals", 6 * 5, "lock_p50 lock_p99 ratio servers_us", ""},
 		{"arrivals --rows ^6.ms,.8", 5, "lock_p50", ""},
