@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/groups"
 	"github.com/quorumlock/redlock/internal/test/compatibility"
 	"github.com/quorumlock/redlock/internal/test/require"
-	"github.com/quorumlock/redlock/redlock"
 )
 
 const (
@@ -76,12 +76,12 @@ func testMissedDeadline(t *testing.T, f fixture) {
 	waiter := f.old.start(t, Settings{URLs: f.urls})
 	waiting := waiter.startLock(exclusive, name)
 
-	impatient, err := redlock.Open(f.urls)
+	impatient, err := groups.Open(f.urls)
 	require.NoError(t, err)
 	defer impatient.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*timeToQueue)
 	defer cancel()
-	_, err = impatient.Lock(ctx, name)
+	_, err = impatient.For(name).Lock(ctx, name)
 	require.ErrorIs(t, err, context.DeadlineExceeded)
 	time.Sleep(timeToQueue)
 
