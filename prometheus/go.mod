@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/prometheus/client_golang v1.25.0
-	github.com/quorumlock/redlock v0.0.0-20270103030242-de7f37fa8c76
+	github.com/quorumlock/redlock v0.0.0-20270103042243-24652c18533d
 )
 
 require (

@@ -3,7 +3,7 @@ module github.com/quorumlock/redlock/valkey
 go 1.26.0
 
 require (
-	github.com/quorumlock/redlock v0.0.0-20270103030242-de7f37fa8c76
+	github.com/quorumlock/redlock v0.0.0-20270103042243-24652c18533d
 	github.com/valkey-io/valkey-go v1.0.80
 )
 

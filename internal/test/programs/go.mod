@@ -7,7 +7,7 @@ require (
 	github.com/go-sql-driver/mysql v1.11.0
 	github.com/gofiber/fiber/v2 v2.52.16
 	github.com/jackc/pgx/v5 v5.13.0
-	github.com/quorumlock/redlock v0.0.0-20270103030242-de7f37fa8c76
+	github.com/quorumlock/redlock v0.0.0-20270103042243-24652c18533d
 	github.com/quorumlock/redlock/gocron v0.0.0
 	github.com/quorumlock/redlock/otel v0.0.0
 	github.com/quorumlock/redlock/prometheus v0.0.0
