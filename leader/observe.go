@@ -14,7 +14,7 @@ import (
 const observeInterval = time.Second
 
 // Leader queries the nodes and returns the identity of the current leader, or "" if there is none. The result may
-// already be stale when it is returned.
+// already be stale when it is returned. A key that this library did not write has no leader.
 func (e *Election) Leader(ctx context.Context) (string, error) {
 	state, err := e.locker.Inspect(ctx, e.lockName)
 	return state.Meta, err

@@ -265,3 +265,14 @@ func TestRunGracefullyReportsLossWhileDraining(t *testing.T) {
 		require.Equal(t, "time from Until to the return", time.Since(term.Until()), time.Second)
 	})
 }
+
+func TestRecordIsNotReportedAsLeader(t *testing.T) {
+	runWithFakeClock(t, func(t *testing.T, fleet *redlocktest.Fleet) {
+		for _, client := range fleet.Clients() {
+			require.NoError(t, client.Set(t.Context(), lockName, `{"total":99}`, time.Minute).Err())
+		}
+		identity, err := leader.New(newLocker(t, fleet), lockName, "one").Leader(t.Context())
+		require.NoError(t, err)
+		require.Equal(t, "leader", identity, "")
+	})
+}

@@ -27,6 +27,9 @@ type State struct {
 	// Value is the value stored on a majority of the nodes, and Meta is the metadata that the holder attached with the
 	// [Meta] option. Both are empty if the lock is free or shared. If it is shared by readers in a different namespace,
 	// Value is the shared lock marker described in [NodeState].
+	//
+	// If this library did not write the key, Meta is empty and Value is the key's content. That may be application
+	// data, so log Meta rather than Value.
 	Value, Meta string
 	// Readers contains the value of each reader that holds the lock on a majority of the nodes. If there are any
 	// readers, Held is true. Each node reports at most 100 readers, so a list of 100 or more may be incomplete. A node
@@ -48,12 +51,13 @@ type NodeState struct {
 	Value string
 	// Left is the key's remaining TTL. It is negative if the key never expires.
 	Left time.Duration
-	// Err is a *NodeError if the node did not respond.
+	// Err is a *NodeError if the node did not respond, or replied with an error such as WRONGTYPE or NOPERM.
 	Err error
 }
 
 // Inspect returns the current state of the named lock without modifying it. It waits for every node to respond or time
-// out. If too few nodes respond, it returns [ErrNoQuorum] along with a State containing the responses received.
+// out. If too few nodes respond without an error, it returns [ErrNoQuorum] along with a State containing the responses
+// received.
 func (l *Locker) Inspect(ctx context.Context, name string) (State, error) {
 	defer runtime.KeepAlive(l)
 	return inspect(ctx, l.group(), strings.Clone(name))
@@ -149,7 +153,8 @@ func (s *State) setHolder(t broadcast.Tally, majority int, readersMarker string)
 		}
 		s.Held = true
 		s.Value = value
-		if !protocol.IsReadersMarker(value) {
+		// Every lock has an expiry, so a key without one is application data even if it resembles a lock.
+		if s.Left >= 0 {
 			s.Meta = claim.MetaOf(value)
 		}
 	}

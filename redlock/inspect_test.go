@@ -166,3 +166,28 @@ func TestSlotsOfTheLongestNameCanBeListedInspectedAndDeleted(t *testing.T) {
 		t.Errorf("ForceUnlock: %.200v", err)
 	}
 }
+
+// An application may use the key of a record as a lock name. Value then has the record, but Meta must not.
+func TestInspectReportsNoRecordAsMeta(t *testing.T) {
+	type row struct {
+		record string
+		ttl    time.Duration
+	}
+	forEachCase(t, embeddedNodes(3), map[string]row{
+		"without an expiry":        {`{"total":99}`, 0},
+		"with an expiry":           {`{"total":99}`, time.Minute},
+		"resembles a lock's value": {strings.Repeat("a", 38) + ":secret", 0},
+	}, func(c *client, row row) {
+		for i := range 3 {
+			c.assertNoError(c.embedded.Node(i).Client().Set(background, "x", row.record, row.ttl).Err())
+		}
+		state, err := c.Inspect(background, "x")
+		c.assertNoError(err)
+		c.assertEqual("Held", state.Held, true)
+		c.assertEqual("Value", state.Value, row.record)
+		c.assertEqual("Meta", state.Meta, "")
+		list, err := c.List(background, "")
+		c.assertNoError(err)
+		c.assertEqual("listed", len(list), 0)
+	})
+}

@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/base64"
+	"regexp"
 	"strings"
 
 	"github.com/quorumlock/redlock/internal/protocol"
@@ -60,8 +61,19 @@ func LooksLikeReaderValue(text string) bool {
 	return protocol.IsReader(text) && protocol.LooksLikeValue(strings.Replace(text, protocol.ReaderMark, "", 1))
 }
 
-// MetaOf returns the Meta text of a value, or "" if it has none.
+// valueFormat matches the start of the values that every release has stored for a holder: the Locker's ID, the mark
+// of a reader, and the random text. The script scan.lua recognizes locks by the same pattern.
+var valueFormat = regexp.MustCompile(`^[\w-]{11}~?[\w-]{27}(:|$)`)
+
+// HasValueFormat reports whether a key's content has the format of a holder's value. It checks the alphabet as well as
+// the length, because any other content may be application data, which must not be shown.
+func HasValueFormat(content string) bool { return valueFormat.MatchString(content) }
+
+// MetaOf returns the Meta text of a value. It returns "" if the value has none, or was not made by this library.
 func MetaOf(value string) string {
+	if !HasValueFormat(value) {
+		return ""
+	}
 	_, meta, _ := strings.Cut(value, metaSeparator)
 	return meta
 }

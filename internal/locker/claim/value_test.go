@@ -35,3 +35,29 @@ func TestValueShowsItsKindAndItsMeta(t *testing.T) {
 		}
 	})
 }
+
+func TestMetaIsReadOnlyFromValuesOfThisLibrary(t *testing.T) {
+	const (
+		id     = "Zm9v-mFy_z0"
+		random = "q83vEjRWeJCrze8SNFZ4kKvN7xI"
+		writer = id + random + ":web-1:80"
+	)
+	for value, want := range map[string]string{
+		writer:                               "web-1:80",
+		id + "~" + random + ":web-1":         "web-1",
+		id + random + ":two\nlines":          "two\nlines",
+		claim.DowngradedValue(writer):        "web-1:80",
+		claim.PlaceholderValue(writer):       "web-1:80, ended",
+		id + random:                          "",
+		`{"total":99}`:                       "",
+		"alice:secret":                       "",
+		protocol.ReadersMarker + ":shop":     "",
+		protocol.BarrierMarker:               "",
+		id + random[1:] + ":too short":       "",
+		id + random + "x:too long":           "",
+		"first line\n" + writer:              "",
+		`{"` + id + random[3:] + `":"data"}`: "",
+	} {
+		require.Equal(t, value, claim.MetaOf(value), want)
+	}
+}
