@@ -15,17 +15,17 @@ func WithoutAddress(err error) error {
 	return err
 }
 
-// allNodeErrors returns every NodeError that err wraps, whereas errors.As finds only the first.
-func allNodeErrors(err error) []*redlock.NodeError {
+// AllNodeErrors returns every NodeError that err wraps, whereas errors.As finds only the first.
+func AllNodeErrors(err error) []*redlock.NodeError {
 	switch err := err.(type) {
 	case *redlock.NodeError:
 		return []*redlock.NodeError{err}
 	case interface{ Unwrap() error }:
-		return allNodeErrors(err.Unwrap())
+		return AllNodeErrors(err.Unwrap())
 	case interface{ Unwrap() []error }:
 		var all []*redlock.NodeError
 		for _, cause := range err.Unwrap() {
-			all = append(all, allNodeErrors(cause)...)
+			all = append(all, AllNodeErrors(cause)...)
 		}
 		return all
 	}

@@ -90,7 +90,7 @@ func checkEnoughAnswered(replies []EpochReply) error {
 	}
 	switch {
 	case answered < quorum.Majority(len(replies)):
-		return fmt.Errorf("%w: too few nodes responded to verify that the node list is complete; %v",
+		return fmt.Errorf("%w: too few nodes could be read to verify that the node list is complete; %v",
 			redlock.ErrNoQuorum, lastFailure)
 	case anyUnresponsiveVoter && !anyEpoch:
 		// Fleets with different numbers of voters may share only one hash slot, and that slot may be unresponsive.

@@ -127,7 +127,7 @@ func awaitQuarantineOfFleet(
 func QuarantineLeft(err error, fleetSize int) time.Duration {
 	var longest time.Duration
 	usable := fleetSize
-	for _, failure := range allNodeErrors(err) {
+	for _, failure := range AllNodeErrors(err) {
 		var quarantine interface{ Left() time.Duration }
 		if errors.As(failure, &quarantine) {
 			longest = max(longest, quarantine.Left())
@@ -143,7 +143,7 @@ func QuarantineLeft(err error, fleetSize int) time.Duration {
 
 // FindLongLockWait returns the error of a node that is waiting for long locks to expire, or nil if err contains none.
 func FindLongLockWait(err error) *redlock.NodeError {
-	for _, failure := range allNodeErrors(err) {
+	for _, failure := range AllNodeErrors(err) {
 		if nodeerror.IsWaitingOutLongLocks(failure) {
 			return failure
 		}

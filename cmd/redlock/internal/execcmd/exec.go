@@ -20,6 +20,7 @@ import (
 	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/job"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/lockview"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/proctree"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/signals"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/supervisor"
@@ -214,6 +215,7 @@ func (c *Command) reportNotAcquired(streams cli.Streams, lockers *groups.Groups,
 		return streams.Failf(ExitUsage, "%v", err)
 	}
 	if !errors.Is(err, redlock.ErrHeld) {
+		defer lockview.FailuresIn(err).PrintAdvice(streams.Stderr)
 		return streams.Failf(exitNoQuorum, "%v", err)
 	}
 	status := int(c.ConflictExitCode)

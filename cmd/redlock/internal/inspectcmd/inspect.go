@@ -12,7 +12,7 @@ import (
 type Command struct {
 	Name    string `arg:"" help:"Lock or semaphore name."`
 	Permits *int   `placeholder:"N" group:"Lock" help:"Inspect a semaphore that has N permits."`
-	Values  bool   `group:"Output" help:"Print full lock values. Anyone with the full value can take over the lock."`
+	Values  bool   `group:"Output" help:"Print full values, including application data. Anyone with the full value of a lock can take it over."`
 	connect.Flags
 	cli.FormatFlags
 }
@@ -31,6 +31,9 @@ func (c *Command) Run(streams cli.Streams) int {
 		return streams.Fail(err)
 	}
 	c.WriteReport(streams.Stdout, report)
+	if c.WantsJSON(streams.Stdout) {
+		lockview.FailuresIn(readErr).PrintAdvice(streams.Stderr) // The JSON has no place for a note.
+	}
 	if readErr != nil {
 		return cli.ExitNoResult
 	}

@@ -35,7 +35,7 @@ type report struct {
 // listedLock is one lock in the output.
 type listedLock struct {
 	Name string `json:"name"`
-	// Held is false if the lock may or may not be held, depending on nodes that did not answer.
+	// Held is false if the lock may or may not be held, depending on nodes that could not be read.
 	Held bool `json:"held"`
 	// Holder is the text with which the holder describes itself (see redlock.Meta).
 	Holder string `json:"holder,omitempty"`
@@ -43,7 +43,7 @@ type listedLock struct {
 	Readers []string       `json:"readers,omitempty"`
 	Left    display.Millis `json:"left_ms"`
 
-	// holderText describes the holder or the readers in the table.
+	// holderText describes the holder or the readers in the table, or says why they are unknown.
 	holderText string
 }
 
@@ -69,7 +69,7 @@ func (c *Command) Run(streams cli.Streams) int {
 	}
 	c.WriteReport(streams.Stdout, result)
 	if readErr != nil {
-		return streams.Fail(readErr)
+		return lockview.Fail(streams, readErr)
 	}
 	if len(states) == 0 && c.WantsJSON(streams.Stdout) && lockview.LooksLikePattern(result.prefix) {
 		fmt.Fprintln(streams.Stderr, "redlock: "+lockview.PatternNote) // The JSON has no place for a note.
@@ -84,6 +84,9 @@ func newListedLock(lock *lockview.Lock) listedLock {
 	}
 	if lock.HasForeignReaders() {
 		holderText = "readers in another namespace"
+	}
+	if !lock.Held {
+		holderText = lock.DescribeDoubt()
 	}
 	return listedLock{
 		Name:       lock.Name,
@@ -127,8 +130,7 @@ func (l listedLock) tableRows(width int) [][]any {
 		name = ""
 	}
 	if !l.Held {
-		doubt := display.Yellow.Sprintf("may be held, depending on the nodes that did not respond")
-		return append(rows, []any{name, "", doubt})
+		return append(rows, []any{name, "", display.Yellow.Sprintf("%s", l.holderText)})
 	}
 	return append(rows, []any{name, lockview.TimeLeft(l.Left), l.holderText})
 }

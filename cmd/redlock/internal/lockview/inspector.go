@@ -19,6 +19,7 @@ import (
 	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
 	"github.com/quorumlock/redlock/groups"
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/locker/claim"
 	"github.com/quorumlock/redlock/internal/protocol"
 )
 
@@ -27,7 +28,8 @@ type Inspector struct {
 	Lockers *groups.Groups
 	// Flags name the same nodes that Lockers use.
 	Flags *connect.Flags
-	// ShowValues puts whole lock values into the results. Whoever knows a value can take over its lock.
+	// ShowValues puts whole lock values into the results. Whoever knows a value can take over its lock, and a value
+	// that this library did not write may be application data.
 	ShowValues bool
 }
 
@@ -112,23 +114,6 @@ func countLiveEntries(ctx context.Context, client redis.UniversalClient, queueKe
 	return live
 }
 
-// shortenUnlessShowValues shortens a lock value, unless ShowValues is set. The result is long enough to tell the value
-// from others and too short to take over the lock, and includes the holder's meta text.
-func (in Inspector) shortenUnlessShowValues(value string) string {
-	if in.ShowValues || value == "" || protocol.IsReadersMarker(value) {
-		return value
-	}
-	random, meta, _ := strings.Cut(value, ":")
-	// The end of the value is shown, because all values of one Locker begin alike. The value is cut by runes
-	// rather than bytes, because a value written by another library may be any text.
-	runes := []rune(random)
-	suffix := "…" + string(runes[len(runes)-min(8, len(runes)/2):])
-	if meta == "" {
-		return suffix
-	}
-	return suffix + " " + meta
-}
-
 // maxReadersListed is how many holders of a shared lock DescribeReaders names at most.
 const maxReadersListed = 5
 
@@ -136,7 +121,7 @@ const maxReadersListed = 5
 func DescribeReaders(values []string) string {
 	var names []string
 	for _, value := range values {
-		if _, meta, ok := strings.Cut(value, ":"); ok && len(names) < maxReadersListed {
+		if meta := claim.MetaOf(value); meta != "" && len(names) < maxReadersListed {
 			names = append(names, meta)
 		}
 	}

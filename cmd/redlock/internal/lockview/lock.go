@@ -25,12 +25,12 @@ type Lock struct {
 	// Group is the group that has the name. It is nil without ?groups=.
 	Group *int `json:"group,omitempty"`
 	Held  bool `json:"held"`
-	// MayBeHeld is true if no holder was found on a majority, but there could be one if the nodes that did
-	// not answer were counted.
+	// MayBeHeld is true if no holder was found on a majority, but there could be one if the nodes that could
+	// not be read were counted.
 	MayBeHeld bool `json:"may_be_held"`
 	// Holder is the text with which the holder describes itself (see redlock.Meta).
 	Holder string `json:"holder,omitempty"`
-	// Value is the holder's value, shortened unless Inspector.ShowValues is set.
+	// Value is the holder's value, shortened or replaced by a label unless Inspector.ShowValues is set.
 	Value string `json:"value,omitempty"`
 	// Readers are the values of the holders of a shared lock, shortened like Value. A list of a hundred or more may be
 	// incomplete.
@@ -54,8 +54,10 @@ type Lock struct {
 
 	// State is the library's result, with whole values. It must never be printed.
 	State redlock.State `json:"-"`
-	// UnresponsiveNodes is the number of nodes that did not answer.
-	UnresponsiveNodes int `json:"-"`
+	// Failures has an entry for each node that could not be read.
+	Failures Failures `json:"-"`
+	// HasForeignValue is true if any node has a value that this library did not write.
+	HasForeignValue bool `json:"-"`
 	// DistinctValues is the number of different values that the nodes have for the name.
 	DistinctValues int `json:"-"`
 }
@@ -92,28 +94,31 @@ func (in Inspector) Summarize(state redlock.State) *Lock {
 
 // newLock builds a Lock from the library's state and from each node's token counter and number of waiters.
 func (in Inspector) newLock(state redlock.State, counts []tokenAndWaiterCounts) *Lock {
+	values := valueFormatter{showValues: in.ShowValues}
 	lock := &Lock{
 		Name:     state.Name,
 		Held:     state.Held,
 		Holder:   state.Meta,
-		Value:    in.shortenUnlessShowValues(state.Value),
+		Value:    values.format(state.Value, state.Left),
 		Left:     lifetimeInMillis(state.Left),
 		Majority: quorum.Majority(len(state.Nodes)),
 		Nodes:    []LockOnNode{},
 		State:    state,
+
+		HasForeignValue: hasForeignValue(state),
 	}
 	for _, value := range state.Readers {
-		lock.Readers = append(lock.Readers, in.shortenUnlessShowValues(value))
+		lock.Readers = append(lock.Readers, values.format(value, state.Left))
 	}
 	nodesByValue := map[string]int{}
 	mostNodes := 0
 	for i, reply := range state.Nodes {
 		onNode := LockOnNode{
-			Node: reply.Node, Value: in.shortenUnlessShowValues(reply.Value), Left: lifetimeInMillis(reply.Left),
+			Node: reply.Node, Value: values.format(reply.Value, reply.Left), Left: lifetimeInMillis(reply.Left),
 		}
 		if reply.Err != nil {
 			onNode.Error = connect.WithoutAddress(reply.Err).Error()
-			lock.UnresponsiveNodes++
+			lock.Failures = append(lock.Failures, reply.Err)
 		} else {
 			onNode.Token = counts[i].tokenCounter
 			onNode.Waiting = counts[i].waiters
@@ -130,7 +135,7 @@ func (in Inspector) newLock(state redlock.State, counts []tokenAndWaiterCounts) 
 		lock.Nodes = append(lock.Nodes, onNode)
 	}
 	lock.DistinctValues = len(nodesByValue)
-	lock.MayBeHeld = !lock.Held && lock.UnresponsiveNodes+mostNodes >= lock.Majority
+	lock.MayBeHeld = !lock.Held && len(lock.Failures)+mostNodes >= lock.Majority
 	return lock
 }
 
@@ -144,6 +149,13 @@ func (l *Lock) isHeldOn(reply redlock.NodeState) bool {
 
 // HasForeignReaders reports whether readers of another namespace share the lock. Their values are not known here.
 func (l *Lock) HasForeignReaders() bool { return protocol.IsReadersMarker(l.State.Value) }
+
+// IsHeldByForeignValue reports whether a majority of the nodes has a value that this library did not write.
+func (l *Lock) IsHeldByForeignValue() bool { return isForeign(l.State.Value, l.State.Left) }
+
+// foreignValueNote follows a table with a value that this library did not write.
+const foreignValueNote = "a foreign value is application data or a lock of another library, " +
+	"and only redlock inspect --values shows it; " + CheckPrefixAdvice
 
 // Print prints a headline, a table with a row for each node, and how far the nodes agree.
 func (l *Lock) Print(page *display.Page) {
@@ -159,6 +171,10 @@ func (l *Lock) Print(page *display.Page) {
 		note = fmt.Sprintf("in group %d, %s", *l.Group, note)
 	}
 	page.Note(note)
+	l.Failures.printNote(page)
+	if l.HasForeignValue {
+		page.Note(foreignValueNote)
+	}
 	if l.DistinctValues == 0 && l.PermitsHeld == 0 {
 		NoteIfPattern(page, l.Name)
 	}
@@ -198,19 +214,29 @@ func (l *Lock) headline() string {
 		return "is shared by " + DescribeReaders(l.State.Readers) + howLong
 	case l.HasForeignReaders():
 		return "is held by readers in another namespace" + howLong
+	case l.IsHeldByForeignValue():
+		return "is blocked by a foreign value" + howLong
 	case l.Held && l.Holder != "":
 		return "is held by " + l.Holder + howLong
 	case l.Held:
 		return "is held by an unnamed client" + howLong
 	case !l.MajorityAnswered:
-		return "has an unknown state: too few nodes responded"
+		return describeUnknownState(l.Failures)
 	case l.MayBeHeld:
-		return "may be held, depending on the nodes that did not respond"
+		return l.DescribeDoubt()
 	case l.PermitsHeld > 0:
 		return "is a semaphore with " + display.Plural(l.PermitsHeld, "permit") +
 			" held (use --permits N for details); the lock of the same name is free"
 	}
 	return "is free: no value is stored on a majority of the nodes"
+}
+
+// DescribeDoubt says why it is not known whether the lock is held.
+func (l *Lock) DescribeDoubt() string { return "may be held: " + l.Failures.Describe() }
+
+// describeUnknownState returns the headline for a lock or semaphore that could not be read from a majority.
+func describeUnknownState(failures Failures) string {
+	return "has an unknown state: " + cmp.Or(failures.Describe(), "too few nodes could be read")
 }
 
 // describeAgreement returns a sentence on how far the nodes agree about the holder.
@@ -223,9 +249,10 @@ func (l *Lock) describeAgreement() string {
 	clauses.AddIf(l.Held, "%d of %d nodes %s (quorum: %d)", l.AgreeingNodes, len(l.Nodes), agreement, l.Majority)
 	clauses.AddIf(l.DistinctValues > 1,
 		"the nodes store %d different values: some are stale or belong to acquisitions in progress", l.DistinctValues)
-	clauses.AddIf(l.DistinctValues == 1 && !l.Held && !l.MayBeHeld,
+	clauses.AddIf(l.DistinctValues == 1 && !l.Held && !l.MayBeHeld && !l.HasForeignValue,
 		"a minority of the nodes store a stale value from an earlier holder or attempt, which will expire automatically")
+	clauses.AddIf(l.DistinctValues == 1 && !l.Held && l.HasForeignValue, "a minority of the nodes store a foreign value")
 	clauses.AddIf(l.Waiting > 0, "waiters: %d", l.Waiting)
-	clauses.AddIf(l.UnresponsiveNodes > 0, "unresponsive nodes: %d", l.UnresponsiveNodes)
+	clauses.AddIf(len(l.Failures) > 0, "%s", l.Failures.Describe())
 	return cmp.Or(clauses.String(), "no node stores a value for this lock")
 }

@@ -19,8 +19,13 @@ type Semaphore struct {
 	// MajorityAnswered is true if enough nodes answered to tell who holds the permits.
 	MajorityAnswered bool   `json:"known"`
 	Slots            []Slot `json:"slots"`
-	// Errors has an entry for each node that did not answer.
+	// Errors has an entry for each node that could not be read.
 	Errors []NodeFailure `json:"errors,omitempty"`
+
+	// Failures are the errors behind Errors.
+	Failures Failures `json:"-"`
+	// HasForeignValue is true if any node has a value in a slot that this library did not write.
+	HasForeignValue bool `json:"-"`
 }
 
 // Slot reports who holds one permit. Its fields have the same meaning as in [Lock].
@@ -38,7 +43,7 @@ type Slot struct {
 	WholeValue string `json:"-"`
 }
 
-// NodeFailure is the error of a node that did not answer.
+// NodeFailure is the error of a node that could not be read.
 type NodeFailure struct {
 	Node  string `json:"node"`
 	Error string `json:"error"`
@@ -69,23 +74,34 @@ func (in Inspector) inspectSemaphore(name string, permits int) (*Semaphore, erro
 		if lock.Held {
 			semaphore.Held++
 		}
+		semaphore.HasForeignValue = semaphore.HasForeignValue || lock.HasForeignValue
+		// A single slot may fail on its own, for example if its key has another type.
+		if len(lock.Failures) > len(semaphore.Failures) {
+			semaphore.setFailures(lock)
+		}
 	}
-	// All slots share one queue and the same nodes, so the first slot stands for all of them.
+	// All slots share one queue, so the first slot stands for all of them.
 	for _, counts := range in.readTokenAndWaiterCounts(fleet, states[0].Name) {
 		semaphore.Waiting = max(semaphore.Waiting, counts.waiters)
 	}
-	for _, onNode := range in.Summarize(states[0]).Nodes {
+	return semaphore, err
+}
+
+// setFailures reports the node errors of one slot as those of the semaphore.
+func (s *Semaphore) setFailures(slot *Lock) {
+	s.Failures = slot.Failures
+	s.Errors = nil
+	for _, onNode := range slot.Nodes {
 		if onNode.Error != "" {
-			semaphore.Errors = append(semaphore.Errors, NodeFailure{Node: onNode.Node, Error: onNode.Error})
+			s.Errors = append(s.Errors, NodeFailure{Node: onNode.Node, Error: onNode.Error})
 		}
 	}
-	return semaphore, err
 }
 
 // maxPermitsToListAllSlots is the largest semaphore for which the table lists the free slots too.
 const maxPermitsToListAllSlots = 100
 
-// Print prints a headline, a table of the slots, and the errors of nodes that did not answer.
+// Print prints a headline, a table of the slots, and the errors of nodes that could not be read.
 func (s *Semaphore) Print(page *display.Page) {
 	page.Paragraph(display.Bold.Sprintf("%s", s.Name), s.headline(), 2)
 	page.Line()
@@ -118,11 +134,15 @@ func (s *Semaphore) Print(page *display.Page) {
 	for _, failure := range s.Errors {
 		page.Paragraph(display.Span{}, failure.Node+": "+failure.Error, 2)
 	}
+	s.Failures.printNote(page)
+	if s.HasForeignValue {
+		page.Note(foreignValueNote)
+	}
 }
 
 // headline returns the sentence that follows the semaphore's name, and says how many permits are held.
 func (s *Semaphore) headline() string {
-	text := "has an unknown state: too few nodes responded"
+	text := describeUnknownState(s.Failures)
 	if s.MajorityAnswered {
 		text = fmt.Sprintf("%d of %d permits are held", s.Held, s.Permits)
 	}

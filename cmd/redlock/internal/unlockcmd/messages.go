@@ -18,11 +18,31 @@ const inspectAgainAdvice = "; verify with redlock inspect"
 // returns the message to print in that case.
 func describeIfFree(state cli.Report) (text string, free bool) {
 	if lock, isLock := state.(*lockview.Lock); isLock {
-		return "the lock is not held", lock.DistinctValues == 0 && lock.UnresponsiveNodes == 0
+		return "the lock is not held", lock.DistinctValues == 0 && len(lock.Failures) == 0
 	}
 	semaphore := state.(*lockview.Semaphore)
 	inUse := slices.ContainsFunc(semaphore.Slots, func(slot lockview.Slot) bool { return slot.Held || slot.MayBeHeld })
 	return fmt.Sprintf("0 of %s held", display.Plural(semaphore.Permits, "permit")), semaphore.MajorityAnswered && !inUse
+}
+
+// describeRisk returns the warning that precedes the confirmation prompt.
+func describeRisk(state cli.Report) string {
+	const (
+		twoHolders = "If the holder is still running, two clients may hold the lock until the holder detects the loss."
+		dataLoss   = "WARNING: this library did not write the key. It may be application data,\n" +
+			"and deleting it cannot be undone. Check --prefix before you confirm.\n"
+	)
+	if hasForeignValue(state) {
+		return dataLoss + twoHolders
+	}
+	return twoHolders
+}
+
+func hasForeignValue(state cli.Report) bool {
+	if lock, isLock := state.(*lockview.Lock); isLock {
+		return lock.HasForeignValue
+	}
+	return state.(*lockview.Semaphore).HasForeignValue
 }
 
 // describeDeletion compares the inspections before and after ForceUnlock. It says whether the deletion
@@ -39,17 +59,16 @@ func describeDeletion(operation *forceunlock.Operation, before, after cli.Report
 }
 
 func describeLockDeletion(before, after *lockview.Lock) string {
-	unresponsiveNodes := display.Plural(after.UnresponsiveNodes, "node")
 	text := "deleted"
 	switch {
 	case after.Held && haveHolderInCommon(before.State, after.State):
 		text = "deleted, but the holder's renewal restored it: check with redlock inspect and retry"
 	case after.Held:
 		text = "deleted, and already acquired by another client"
-	case after.UnresponsiveNodes > 0 && before.DistinctValues == 0:
-		text = "not held on the nodes that responded, but " + unresponsiveNodes + " did not respond" + inspectAgainAdvice
-	case after.UnresponsiveNodes > 0:
-		text = "deleted, but " + unresponsiveNodes + " did not respond, so the holder may restore the lock" +
+	case len(after.Failures) > 0 && before.DistinctValues == 0:
+		text = "not held on the nodes that could be read, but " + after.Failures.Describe() + inspectAgainAdvice
+	case len(after.Failures) > 0:
+		text = "deleted, but " + after.Failures.Describe() + ", so the holder may restore the lock" +
 			inspectAgainAdvice
 	}
 	switch {
@@ -87,9 +106,8 @@ func describePermitDeletion(operation *forceunlock.Operation, before, after *loc
 	if renewed > 0 {
 		text += fmt.Sprintf(", but renewals restored %d: check with redlock inspect and retry", renewed)
 	}
-	if len(after.Errors) > 0 {
-		text += ", but " + display.Plural(len(after.Errors), "node") +
-			" did not respond, so the holders may restore their permits" + inspectAgainAdvice
+	if len(after.Failures) > 0 {
+		text += ", but " + after.Failures.Describe() + ", so the holders may restore their permits" + inspectAgainAdvice
 	}
 	if longestLeft > 0 {
 		text += fmt.Sprintf("; previous holders that are still running may keep using their permits for another %s, "+

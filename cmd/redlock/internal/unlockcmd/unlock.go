@@ -67,7 +67,7 @@ func (c *Command) Run(streams cli.Streams) int {
 			err = c.VerifyRead(nil, c.FleetOf(c.Name))
 		}
 		if err != nil {
-			return streams.Fail(err)
+			return lockview.Fail(streams, err)
 		}
 	}
 	if lock, isLock := before.(*lockview.Lock); isLock && lock.PermitsHeld > 0 {
@@ -85,7 +85,7 @@ func (c *Command) Run(streams cli.Streams) int {
 	}
 	deleteErr := operation.DeleteHolders(ctx)
 	if err := cmp.Or(holdersErr, deleteErr); err != nil {
-		return streams.Fail(err)
+		return lockview.Fail(streams, err)
 	}
 	after, _ := inspector.Inspect(c.Name, c.Permits)
 	fmt.Fprintf(streams.Stdout, "%s: %s\n", display.Printable(c.Name), describeDeletion(operation, before, after))
@@ -95,9 +95,7 @@ func (c *Command) Run(streams cli.Streams) int {
 // confirm shows the lock and asks the user whether to delete it. Only typing the lock's name counts as yes.
 func (c *Command) confirm(streams cli.Streams, state cli.Report) bool {
 	state.Print(display.NewPage(streams.Stdout))
-	fmt.Fprint(streams.Stderr,
-		"\nIf the holder is still running, "+
-			"two clients may hold the lock until the holder detects the loss.\nType the lock name to confirm deletion: ")
+	fmt.Fprintf(streams.Stderr, "\n%s\nType the lock name to confirm deletion: ", describeRisk(state))
 	answer, _ := bufio.NewReader(os.Stdin).ReadString('\n')
 	return strings.TrimSpace(answer) == strings.TrimSpace(c.Name)
 }
