@@ -177,7 +177,7 @@ func TestNodeErrors(t *testing.T) {
 		c.setLinks(temporaryError(context.DeadlineExceeded), node2) // A well-behaved node never returns this error.
 		err := c.acquireErr(tryLock)
 		c.assertErrorIs(err, redlock.ErrNoQuorum, errDown, context.DeadlineExceeded)
-		c.assertEqual("text", err, "redlock: no quorum: 2 of 3 nodes did not vote (quorum is 2); "+
+		c.assertEqual("text", err, `redlock: no quorum (lock "x"): 2 of 3 nodes did not vote (quorum is 2); `+
 			"node node2:6379: connection refused; "+
 			"node node3:6379: context deadline exceeded")
 		first, _ := errors.AsType[*redlock.NodeError](err)

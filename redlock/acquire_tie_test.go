@@ -375,7 +375,7 @@ func TestMultiLockNamesTheHeldLockAfterWhatLookedLikeATie(t *testing.T) {
 			c.servers[i].put("jobb", foreignValue, defaultTTL)
 			err := errOf(tryMultiLock("a", "b")(c, "job"))
 			c.assertErrorIs(err, redlock.ErrHeld)
-			c.assertErrorContains(err, `["jobb"]`)
+			c.assertErrorContains(err, `(lock "jobb")`)
 			c.healAndAssertClean()
 			c.deleteKey("jobb")
 		}

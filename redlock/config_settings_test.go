@@ -87,8 +87,8 @@ func TestLimitsOfTheOptionsOfALock(t *testing.T) {
 		{settings.Lock{MinHold: settings.MaxDuration + 1}, "MinHold"},
 		{settings.Lock{Wait: -1}, "Wait -1ns"},
 		{settings.Lock{WaitForNodes: -1}, "WaitForNodes"},
-		{settings.Lock{Meta: strings.Repeat("m", 1024)}, ""},
-		{settings.Lock{Meta: strings.Repeat("m", 1025)}, "maximum 1024"},
+		{settings.Lock{Meta: strings.Repeat("m", 1024), MetaGiven: true}, ""},
+		{settings.Lock{Meta: strings.Repeat("m", 1025), MetaGiven: true}, "maximum 1024"},
 	} {
 		assertOnlyProblem(t, fmt.Sprintf("%+v", c.options), s.ResolveLock(&c.options), c.wantErr)
 	}

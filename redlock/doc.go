@@ -121,6 +121,8 @@
 //   - [ErrNoQuorum]: too few nodes responded. The error includes a [NodeError] for each node that failed.
 //   - [ErrOverloaded]: the Locker has stopped acquiring locks because its renewals are falling behind. Retry later, or
 //     hold fewer locks. The error also matches ErrNoQuorum or ErrHeld.
+//   - [ErrWrongType]: the lock's key has another type, and may be a lock of another library. The error usually also
+//     matches ErrNoQuorum, although the nodes are healthy.
 //   - [ErrLost]: the lock is no longer valid, and another client may hold it. Stop the work that it protects.
 //   - [ErrReleased]: the lock has already been released.
 //   - [ErrNotHeld]: the *Lock is nil or a zero value.

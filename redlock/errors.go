@@ -4,9 +4,11 @@ import (
 	"fmt"
 
 	"github.com/quorumlock/redlock/internal/locker/errs"
+	"github.com/quorumlock/redlock/internal/nodeerror"
 )
 
-// Errors returned by this package. Use [errors.Is] to check for them.
+// Errors returned by this package. Use [errors.Is] to check for them. The message of a failed acquisition includes
+// the lock name, quoted and truncated to 100 bytes, unless an argument is invalid or the Locker is closed.
 var (
 	// ErrHeld indicates that another client holds the lock or is currently acquiring it. It is returned only when
 	// enough nodes responded to establish this.
@@ -21,6 +23,12 @@ var (
 	// released. Blocking calls wait for it to clear and return this error only if they time out. The error also matches
 	// ErrNoQuorum, or ErrHeld if the call had previously found the lock held.
 	ErrOverloaded = errs.ErrOverloaded
+	// ErrWrongType indicates that a node replied with WRONGTYPE, usually because the lock's key is not a string. The key
+	// may be a lock held by another library, such as Redisson or Symfony, or it may be application data. It is matched
+	// in addition to the call's result, which is ErrNoQuorum if too few other nodes voted. Check for ErrWrongType before
+	// treating ErrNoQuorum as an outage. If a majority of the nodes are down, a call may fail before the others reply,
+	// so the error may match only ErrNoQuorum.
+	ErrWrongType = errs.ErrWrongType
 	// ErrLost indicates that a previously held lock is no longer valid, because it expired or too few nodes still store
 	// its value. Another client may now hold the lock.
 	ErrLost = errs.ErrLost
@@ -56,6 +64,11 @@ func (e *NodeError) Error() string {
 
 // Unwrap returns the underlying server or connection error.
 func (e *NodeError) Unwrap() error { return e.Err }
+
+// Is reports whether target is [ErrWrongType] and the node replied with WRONGTYPE.
+func (e *NodeError) Is(target error) bool {
+	return target == ErrWrongType && nodeerror.IsWrongType(e.Err)
+}
 
 func newNodeError(addr string, err error) error { return &NodeError{Node: addr, Err: err} }
 

@@ -131,7 +131,7 @@ type Event struct {
 	Duration time.Duration
 	// Held is how long the lock was held, measured from when Lock returned.
 	Held time.Duration
-	// Err is the error returned by the operation, or the reason for the event.
+	// Err is the error returned by the operation, or the reason for the event. Its message may omit the lock name.
 	Err error
 }
 

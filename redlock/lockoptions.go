@@ -161,8 +161,12 @@ func FailOnNoQuorum() LockOption {
 }
 
 // Meta attaches metadata, such as a hostname or job ID, that is reported by [Locker.Inspect]. The metadata is stored on
-// the nodes as part of the lock's value, so keep it short. The limit is 1024 bytes.
+// the nodes as part of the lock's value, so keep it short. The limit is 1024 bytes. Meta overrides the Locker's
+// [WithMeta], even if s is empty.
 func Meta(s string) LockOption {
 	text := strings.Clone(s) // Some web frameworks reuse the memory behind their strings.
-	return func(c *lockConfig) { c.Meta = text }
+	return func(c *lockConfig) {
+		c.Meta = text
+		c.MetaGiven = true
+	}
 }

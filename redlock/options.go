@@ -158,10 +158,19 @@ func WithNodeTimeout(d time.Duration) Option {
 	return func(c *config) { c.NodeTimeout = d }
 }
 
-// WithKeyPrefix sets a prefix that is prepended to each lock name to form its Redis key. By default there is no prefix.
+// WithKeyPrefix sets a prefix that is prepended to each lock name to form its Redis key. By default there is no prefix,
+// so a lock name must differ from the keys of your data. All clients of a lock must use the same prefix.
 func WithKeyPrefix(s string) Option {
 	s = strings.Clone(s)
 	return func(c *config) { c.Keys.Prefix = s }
+}
+
+// WithMeta sets the default [Meta] for the Locker's locks and permits. Pass a hostname or pod name, so that
+// [Locker.Inspect] and the redlock command can identify the holder. It adds no round trips, and is limited to 1024
+// bytes. A leader election stores its candidate's identity instead, and the gocron integration stores the hostname.
+func WithMeta(s string) Option {
+	s = strings.Clone(s)
+	return func(c *config) { c.Meta = s }
 }
 
 // WithNamespace sets a prefix, such as "shop:", for every key and channel that the Locker uses, including the library's
@@ -231,6 +240,8 @@ func WithNodeNames(names ...string) Option {
 //   - The first lock is delayed because all nodes are new.
 //   - The Locker bypasses the restart guard that other clients rely on.
 //   - The Locker is overloaded.
+//   - A lock is blocked by a key without an expiry that this library did not write, such as application data. This is
+//     logged once per key, for up to 100 keys.
 //
 // Info messages report that a node has recovered or caught up after its quarantine, or that an overload has cleared.
 // Debug messages report fencing token write-backs (see [TokenWrittenBack]) and failed renewals that will be retried.

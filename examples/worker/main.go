@@ -37,7 +37,12 @@ func main() {
 // run calls work under the lock until ctx is cancelled. It stops the work before closing the Locker, so the next
 // pod acquires the lock immediately and the two pods never overlap.
 func run(ctx context.Context, nodes []string, probes net.Listener) error {
-	locker, err := redlock.Open(nodes, redlock.WithKeyPrefix("lock:"))
+	pod, err := os.Hostname()
+	if err != nil {
+		return err
+	}
+	// WithMeta lets "redlock inspect" show which pod holds the lock.
+	locker, err := redlock.Open(nodes, redlock.WithKeyPrefix("lock:"), redlock.WithMeta(pod))
 	if err != nil {
 		return err
 	}

@@ -34,6 +34,11 @@ const (
 	undeclaredKeysAdvice = "start Dragonfly with --default_lua_flags=allow-undeclared-keys"
 )
 
+const wrongTypePrefix = "WRONGTYPE"
+
+// IsWrongType reports whether a server has refused a command because a key has another type.
+func IsWrongType(err error) bool { return lookUpServerError(err).prefix == wrongTypePrefix }
+
 // knownServerError describes the Redis errors whose text begins with prefix, after any "ERR ".
 type knownServerError struct {
 	prefix string
@@ -76,8 +81,8 @@ var knownServerErrors = []knownServerError{
 	{prefix: "The user executing the script can't", scope: scopeKey, advice: permissionsAdvice},
 	// Redis 7.2 and later report a missing permission inside a script with this text.
 	{prefix: "ACL failure in script", scope: scopeKey, advice: permissionsAdvice},
-	{prefix: "WRONGTYPE", scope: scopeKey, advice: "a key with this name already exists with a different type and " +
-		"was not modified: choose another lock name or key prefix"},
+	{prefix: wrongTypePrefix, scope: scopeKey, advice: "a key with this name already exists with a different type and " +
+		"was not modified: unless it is another library's lock, choose another lock name or key prefix"},
 	{prefix: "MOVED", scope: scopeKey, advice: ClusterMemberAdvice},
 	{prefix: "CROSSSLOT", scope: scopeKey, advice: ClusterMemberAdvice},
 

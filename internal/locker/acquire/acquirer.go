@@ -12,7 +12,7 @@
 //  4. A waiting call may also receive the lock by handoff, without a round (grant.go).
 //
 // An attempt that the nodes refuse returns a *claim.Refusal. Any other error ends the call. deadline.go implements the
-// option Wait.
+// option Wait. The entry point adds the name to the error, unless the arguments are invalid.
 //
 // A non-blocking call, such as TryLock, does not wait for a holder, but may wait for the nodes (waitfornodes.go). It
 // also breaks ties: rounds in which concurrent clients split the votes so that none has a majority (try.go).
@@ -26,6 +26,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/locker/broadcast"
 	"github.com/quorumlock/redlock/internal/locker/claim"
+	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/internal/locker/fleet"
 	"github.com/quorumlock/redlock/internal/locker/freeslots"
 	"github.com/quorumlock/redlock/internal/locker/held"
@@ -65,7 +66,7 @@ func (a *Acquirer) Lock(ctx context.Context, name string, options settings.Lock,
 	options.Shared = mode.Shared
 	nested, err := a.reenterIfAlreadyHeld(ctx, name, options, useReentrant)
 	if nested != nil || err != nil {
-		return nested, err
+		return nested, errs.Named(err, errs.Lock, name)
 	}
 
 	c := a.newCall(ctx, options, name)
@@ -79,5 +80,6 @@ func (a *Acquirer) Lock(ctx context.Context, name string, options settings.Lock,
 		c.queueTopics = []waiting.Topic{{Key: c.targets[0].key}}
 		err = c.tryOrWait(c.attemptName)
 	}
-	return c.targets[0].handle, c.emitEndAndConvertError(err)
+	err = c.emitEndAndConvertError(err)
+	return c.targets[0].handle, errs.Named(err, errs.Lock, name)
 }

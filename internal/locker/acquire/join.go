@@ -17,15 +17,15 @@ import (
 const refusalsBeforeMovingOn = 4
 
 // lockAcrossLockers locks a set of names that belong to several Lockers (see multilock.Join). Each part has the
-// names of one Locker. size is the total number of names.
+// names of one Locker. names lists those of all parts.
 //
 // An outer call, which locks nothing itself, does the waiting and retrying. Each of its attempts makes one
 // inner call per part.
-func lockAcrossLockers(ctx context.Context, parts []*setPart, size int) ([]*held.Handle, error) {
+func lockAcrossLockers(ctx context.Context, parts []*setPart, names []string) ([]*held.Handle, error) {
 	ctx, cancel := cancelOnAnyClose(ctx, parts)
 	defer cancel()
 	outer := parts[0].acquirer.newCall(ctx, parts[0].options)
-	handles := make([]*held.Handle, size)
+	handles := make([]*held.Handle, len(names))
 	order := partOrder{sorted: parts}
 	attempt := func() error { return outer.attemptParts(&order, handles) }
 	err := outer.emitEndAndConvertError(outer.wait(attempt))
@@ -34,8 +34,11 @@ func lockAcrossLockers(ctx context.Context, parts []*setPart, size int) ([]*held
 	if err != nil && slices.ContainsFunc(parts, isClosed) {
 		return nil, errs.ErrClosed
 	}
+	if err != nil && order.blocking != nil {
+		return nil, withNames(err, order.blocking.names)
+	}
 	if err != nil {
-		return nil, err
+		return nil, withNames(err, names)
 	}
 	return outer.applyMinHold(handles), nil
 }
@@ -74,6 +77,9 @@ type partOrder struct {
 
 	// refusals counts the failed attempts since the set last moved.
 	refusals int
+
+	// blocking is the part that has caused the set's last failure, or nil if no single part has.
+	blocking *setPart
 }
 
 // next returns the parts in the order of the next attempt, which begins with the awaited one.
@@ -125,6 +131,10 @@ func (c *call) attemptParts(order *partOrder, result []*held.Handle) error {
 			// Switch to the Locker that refused, so that its settings decide the pause before the next attempt.
 			c.Acquirer = part.acquirer
 			order.recordRefusal(part)
+			// After a bare timeout or cancellation, the call reports the failure of the previous attempt.
+			if err != errs.ErrWaitOver && err != c.ctx.Err() {
+				order.blocking = part
+			}
 			return c.releaseAfterFailure(taken, err)
 		}
 		for j, h := range handles {
@@ -132,6 +142,7 @@ func (c *call) attemptParts(order *partOrder, result []*held.Handle) error {
 		}
 		taken = append(taken, handles...)
 	}
+	order.blocking = nil
 	return c.confirmAllHeldOrRelease(taken)
 }
 

@@ -54,9 +54,9 @@ func (a *Acquirer) reenterIfAlreadyHeld(ctx context.Context, name string, option
 	}
 	switch {
 	case !outer.Lock().Claim().Shared():
-		return nil, selfWaitError(fmt.Sprintf("the lock on %q", name), advice)
+		return nil, selfWaitError("this lock", advice)
 	case !options.Shared:
-		return nil, selfWaitError(fmt.Sprintf("a shared lock on %q", name), unlockOrDowngrade)
+		return nil, selfWaitError("a shared lock with this name", unlockOrDowngrade)
 	}
 	// The caller holds a shared lock and asks for a second one. That is allowed: see attemptNestedRLock.
 	return nil, nil
@@ -69,8 +69,7 @@ func (c *call) attemptNestedRLock() error {
 	err := c.attemptName()
 	if refusal := claim.AsRefusal(err); refusal != nil && refusal.HeldByAnother() {
 		refusal.Permanent = true
-		refusal.Err = selfWaitError(fmt.Sprintf("a shared lock on %q that a writer is waiting for",
-			c.targets[0].name), useReentrant)
+		refusal.Err = selfWaitError("a shared lock that a writer is waiting for", useReentrant)
 	}
 	return err
 }

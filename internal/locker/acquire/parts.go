@@ -39,7 +39,7 @@ func splitSet(acquirers []*Acquirer, names []string, options settings.Lock) ([]*
 	var parts []*setPart
 	for position, a := range acquirers {
 		if a == nil {
-			faults = append(faults, fmt.Errorf("the Locker for lock %q is nil", names[position]))
+			faults = append(faults, fmt.Errorf("the Locker for lock %s is nil", errs.Quote(names[position])))
 			continue
 		}
 		index := slices.IndexFunc(parts, func(p *setPart) bool { return p.acquirer == a })
@@ -104,7 +104,7 @@ func (p *setPart) resolveOptionsAndCheckNames() []error {
 			faults = append(faults, err)
 		}
 		if err == nil && occurrences[name] == 2 {
-			faults = append(faults, fmt.Errorf("duplicate lock name %q", name))
+			faults = append(faults, fmt.Errorf("duplicate lock name %s", errs.Quote(name)))
 		}
 	}
 	return faults
@@ -126,7 +126,8 @@ func findLocksInTwoParts(parts []*setPart) []error {
 			for _, other := range listedByKey[key] {
 				if other.group != group && majoritiesOverlap(other.group, group) {
 					faults = append(faults, fmt.Errorf(
-						"%q and %q refer to the same lock because their Lockers use the same nodes", other.name, name))
+						"%s and %s refer to the same lock because their Lockers use the same nodes",
+						errs.Quote(other.name), errs.Quote(name)))
 					break
 				}
 			}

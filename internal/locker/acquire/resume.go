@@ -28,7 +28,8 @@ func (a *Acquirer) Resume(ctx context.Context, name, value string, options setti
 		c.releaseReplacedValue(value)
 	}
 	if err != nil {
-		return nil, c.emitEndAndConvertError(err)
+		err = c.emitEndAndConvertError(err)
+		return nil, errs.Named(err, errs.Lock, name)
 	}
 	release := c.releaseReplacedValue(value)
 	c.emitEnd(nil)

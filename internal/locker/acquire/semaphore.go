@@ -52,11 +52,11 @@ func (s *Semaphore) Acquire(ctx context.Context, options settings.Lock) (*held.H
 		return nil, err
 	}
 	if err := s.checkNoSelfWait(ctx, 1); err != nil {
-		return nil, err
+		return nil, s.named(err)
 	}
 	c := s.newCall(ctx, options, 1)
 	err := c.tryOrWait(c.attemptPermit)
-	return c.targets[0].handle, c.emitEndAndConvertError(err)
+	return c.targets[0].handle, s.named(c.emitEndAndConvertError(err))
 }
 
 // TryAcquire implements redlock.Semaphore.TryAcquire.
@@ -67,7 +67,7 @@ func (s *Semaphore) TryAcquire(ctx context.Context, options settings.Lock) (*hel
 	options.DisableWaiting()
 	c := s.newCall(ctx, options, 1)
 	err := c.tryOrWait(c.attemptPermit)
-	return c.targets[0].handle, c.emitEndAndConvertError(err)
+	return c.targets[0].handle, s.named(c.emitEndAndConvertError(err))
 }
 
 // AcquireSet takes count permits at once, or none. With try it does not wait.
@@ -91,7 +91,7 @@ func (s *Semaphore) AcquireSet(ctx context.Context, count int, options settings.
 		options.DisableWaiting()
 	}
 	if err := s.checkNoSelfWait(ctx, count); err != nil {
-		return nil, err
+		return nil, s.named(err)
 	}
 	deferMinHold(&options)
 	c := s.newCall(ctx, options, count)
@@ -100,7 +100,7 @@ func (s *Semaphore) AcquireSet(ctx context.Context, count int, options settings.
 		attempt = c.attemptPermit
 	}
 	if err := c.emitEndAndConvertError(c.tryOrWait(attempt)); err != nil {
-		return nil, err
+		return nil, s.named(err)
 	}
 	return c.applyMinHold(c.handles()), nil
 }
@@ -116,6 +116,8 @@ func (s *Semaphore) SlotNames() ([]string, error) {
 	}
 	return names, nil
 }
+
+func (s *Semaphore) named(err error) error { return errs.Named(err, errs.Semaphore, s.name) }
 
 func (s *Semaphore) slotKey(slot int) string { return keyspace.Slot(s.slots.Family, slot) }
 
@@ -142,9 +144,9 @@ func (s *Semaphore) resolveOptions(options *settings.Lock) error {
 		faults = append(faults, err)
 	} else if !s.keysShareHashSlot {
 		faults = append(faults, fmt.Errorf(
-			"invalid semaphore name %q: its keys would have no hash tag: the name, "+
+			"invalid semaphore name %s: its keys would have no hash tag: the name, "+
 				"namespace and key prefix must not contain {}, and the name must not begin with }",
-			s.name))
+			errs.Quote(s.name)))
 	}
 	return errs.Config(faults)
 }

@@ -25,20 +25,31 @@ func LockSet(ctx context.Context, acquirers []*Acquirer, names []string, options
 		}
 		for _, name := range part.names {
 			if _, err := part.acquirer.reenterIfAlreadyHeld(ctx, name, part.options, leaveNameOut); err != nil {
-				return nil, err
+				return nil, errs.Named(err, errs.Lock, name)
 			}
 		}
 	}
 
 	if len(parts) > 1 {
-		return lockAcrossLockers(ctx, parts, len(names))
+		return lockAcrossLockers(ctx, parts, names)
 	}
 	c := parts[0].newCall(ctx, parts[0].options)
 	handles, err := c.acquireAllNames()
 	if err != nil {
-		return nil, err
+		return nil, withNames(err, names)
 	}
 	return c.applyMinHold(handles), nil
+}
+
+// withNames adds the names of a set to its error, unless the error already says which of them is held.
+func withNames(err error, names []string) error {
+	switch {
+	case errs.NamesAnyOf(err, names):
+		return err
+	case len(names) == 1:
+		return errs.Named(err, errs.Lock, names[0])
+	}
+	return errs.Named(err, errs.MultiLock, names[0], names[1:]...)
 }
 
 // deferMinHold puts the option MinHold aside, for applyMinHold to apply later.

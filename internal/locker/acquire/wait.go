@@ -110,6 +110,9 @@ func (c *call) runAttempt(attempt func() error) (*claim.Refusal, error) {
 	}
 	c.Group.Admission.SetOutage(refusal.Outage())
 	c.lastFailure = refusal.Err
+	if refusal.Bid != nil && refusal.HeldByAnother() {
+		c.Claims.WarnOfDataKey(refusal.Tally, refusal.Bid.Request.Key)
+	}
 	if c.options.FailOnNoQuorum && errors.Is(refusal.Err, errs.ErrNoQuorum) {
 		return nil, refusal
 	}

@@ -2,11 +2,9 @@ package claim
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/quorumlock/redlock/internal/locker/broadcast"
-	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
@@ -83,24 +81,8 @@ func (b *Bid) isStillValid() bool {
 
 // Explain returns the user's error for a bid that has failed with the replies in t.
 func (b *Bid) Explain(t broadcast.Tally) error {
-	if names := namesHeldByOthers(b.Claims[0].registry.group, t); names != nil {
-		return t.Explain(errs.ErrHeld, "%q", names)
+	if t.Outcome == quorum.Held {
+		return b.Claims[0].registry.HeldError(t)
 	}
 	return t.RoundError()
-}
-
-// namesHeldByOthers returns the sorted names that the nodes have reported as taken when they refused a set.
-// It returns nil for a single lock, whose refusals name no key.
-func namesHeldByOthers(group *broadcast.Group, t broadcast.Tally) []string {
-	if t.Outcome != quorum.Held {
-		return nil
-	}
-	var names []string
-	for _, reply := range t.Replies {
-		if reply.Vote == quorum.Refused && reply.Key != "" {
-			names = append(names, group.Settings.Keys.Name(reply.Key))
-		}
-	}
-	slices.Sort(names)
-	return slices.Compact(names)
 }

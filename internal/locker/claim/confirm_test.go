@@ -65,7 +65,7 @@ func TestMultiLockRefusalNamesEachHeldLockOnce(t *testing.T) {
 			{Vote: quorum.Refused}, {Vote: quorum.Granted, Key: "c"},
 		})
 		tally.Outcome = quorum.Held
-		require.Equal(f, "error", fmt.Sprint(bid.Explain(tally)), errs.ErrHeld.Error()+`: ["a" "b"]`)
+		require.Equal(f, "error", fmt.Sprint(bid.Explain(tally)), errs.ErrHeld.Error()+` (lock "a", "b")`)
 		tally.Outcome = quorum.NoQuorum
 		require.ErrorIs(f, bid.Explain(tally), errs.ErrNoQuorum)
 	})

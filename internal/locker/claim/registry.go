@@ -60,6 +60,9 @@ type Registry struct {
 
 	// isPruneScheduled is true while a timer is set that prunes owedByValue.
 	isPruneScheduled bool
+
+	// warnedDataKeys has the keys that WarnOfDataKey has logged. It has its own mutex.
+	warnedDataKeys keySet
 }
 
 // NewRegistry makes a Registry without claims.

@@ -17,6 +17,7 @@ var (
 	ErrHeld          = errors.New("redlock: held by another")
 	ErrNoQuorum      = errors.New("redlock: no quorum")
 	ErrOverloaded    = errors.New("redlock: overloaded")
+	ErrWrongType     = errors.New("redlock: key has another type")
 	ErrLost          = errors.New("redlock: lock lost")
 	ErrReleased      = errors.New("redlock: lock released")
 	ErrNotHeld       = errors.New("redlock: lock not held")

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/locker/errs"
 )
 
 // Group says which of several fleets a Locker has, if the names are spread over them (R17).
@@ -36,8 +37,8 @@ func (s *Locker) checkGroupOf(name string) error {
 	}
 	if group := s.Keys.GroupOf(name, s.Group.Count); group != s.Group.Index {
 		return fmt.Errorf(
-			"lock %q belongs to group %d, but this Locker serves group %d: use Groups.For to select the Locker",
-			name, group, s.Group.Index)
+			"lock %s belongs to group %d, but this Locker serves group %d: use Groups.For to select the Locker",
+			errs.Quote(name), group, s.Group.Index)
 	}
 	return nil
 }

@@ -50,7 +50,10 @@ type Lock struct {
 	// DeferredMinHold takes the place of MinHold in a call for a set, which applies it only once all locks are held.
 	DeferredMinHold time.Duration
 
+	// Meta is the text at the end of the lock's value. ResolveLock fills in the default.
 	Meta      string
+	MetaGiven bool
+
 	Reentrant bool
 	Fair      bool
 
@@ -84,7 +87,7 @@ func (o *Lock) DisableWaiting() {
 // IsTry reports whether the call makes one attempt and does not wait.
 func (o *Lock) IsTry() bool { return o.WaitGiven && o.Wait <= 0 }
 
-// ResolveLock fills in o.TTL, and returns an error for each invalid option in o.
+// ResolveLock fills in o.TTL and o.Meta, and returns an error for each invalid option in o.
 func (s *Locker) ResolveLock(o *Lock) []error {
 	var faults []error
 	if o.TTLGiven {
@@ -119,10 +122,18 @@ func (s *Locker) ResolveLock(o *Lock) []error {
 	if o.WaitForNodes > 0 && o.FailOnNoQuorum {
 		faults = append(faults, errors.New("WaitForNodes and FailOnNoQuorum are mutually exclusive"))
 	}
-	if len(o.Meta) > maxMetaBytes {
-		faults = append(faults, fmt.Errorf("Meta is too long: %d bytes (maximum %d)", len(o.Meta), maxMetaBytes))
+	if !o.MetaGiven {
+		o.Meta = s.Meta
 	}
-	return faults
+	return append(faults, checkMeta("Meta", o.Meta)...)
+}
+
+// checkMeta returns an error if meta is too long. option is the name to use in the error text.
+func checkMeta(option, meta string) []error {
+	if len(meta) > maxMetaBytes {
+		return []error{fmt.Errorf("%s is too long: %d bytes (maximum %d)", option, len(meta), maxMetaBytes)}
+	}
+	return nil
 }
 
 // ResolveNamedLock is like ResolveLock, but also checks the lock's name. It joins all errors into one
@@ -149,7 +160,7 @@ func (s *Locker) CheckNameOrSlot(name string) error {
 func (s *Locker) checkName(name string, maxBytes int) error {
 	switch {
 	case s.Keys.IsReserved(name):
-		return fmt.Errorf("lock name %q is reserved for internal use", name)
+		return fmt.Errorf("lock name %s is reserved for internal use", errs.Quote(name))
 	case name == "":
 		return errors.New("lock name is empty")
 	case len(name) > maxBytes:

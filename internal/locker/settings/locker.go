@@ -62,6 +62,7 @@ type Locker struct {
 	SkipsHooks    bool
 	Events        event.Emitter
 	Group         Group
+	Meta          string
 
 	// StallTimeout is how long a node may be silent while a broadcast cannot do without it (R7). It is 0 with
 	// WithNodeTimeout.
@@ -164,7 +165,7 @@ func (s *Locker) checkRanges() []error {
 	if s.Events.Logger == nil {
 		faults = append(faults, errors.New("logger is nil"))
 	}
-	return faults
+	return append(faults, checkMeta("WithMeta", s.Meta)...)
 }
 
 // CheckUsable returns an error if ttl is above MaxDuration or too short for a setting of the Locker. Its ordinary

@@ -6,6 +6,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/locker/admission"
 	"github.com/quorumlock/redlock/internal/locker/broadcast"
+	"github.com/quorumlock/redlock/internal/locker/claim"
 	"github.com/quorumlock/redlock/internal/locker/waiting"
 	"github.com/quorumlock/redlock/node"
 )
@@ -68,6 +69,10 @@ func (d *Driver) poll(topic waiting.Topic, admitted bool) {
 	handleReply := func(i int, reply node.Reply) {
 		b.Record(i, reply)
 		d.deps.Tokens.Observe(reply.Token)
+		// A waiting call makes no attempts, so only a poll shows that the holder has overwritten its lock with data.
+		if isLock := topic.Slots == 0; isLock && (claim.ShowsDataKey(&reply) || reply.Err != nil) {
+			d.deps.Claims.WarnOfDataKey(b.Tally(), topic.Key)
+		}
 		if reply.Behind {
 			// The node must catch up with the others before it votes again. A request to acquire would start that,
 			// but none is sent while each holder hands the lock directly to the next.

@@ -1,0 +1,90 @@
+package errs
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+)
+
+const (
+	// maxQuotedBytes limits a name in a message, because a name may have 64 KiB.
+	maxQuotedBytes = 100
+
+	// maxQuotedNames limits the names in a message, because a multi-lock may have hundreds.
+	maxQuotedNames = 3
+)
+
+// Subject says what a name in an error message identifies.
+type Subject string
+
+// These are the things that a call can acquire.
+const (
+	Lock      Subject = "lock"
+	MultiLock Subject = "multi-lock"
+	Semaphore Subject = "semaphore"
+)
+
+// Named adds names to the message of a result of [Detail]. It returns any other error unchanged, because
+// applications may compare a bare sentinel such as ErrClosed with ==.
+func Named(err error, subject Subject, name string, moreNames ...string) error {
+	detailed, ok := err.(*detailedError)
+	if !ok {
+		return err
+	}
+	return &namedError{detailedError: detailed, subject: subject, name: name, moreNames: moreNames}
+}
+
+// NamesAnyOf reports whether err includes a result of [Named] for one of names. Any other name may come from the cause
+// of a cancelled context, which can be the error of an unrelated call.
+func NamesAnyOf(err error, names []string) bool {
+	named, ok := errors.AsType[*namedError](err)
+	return ok && slices.Contains(names, named.name)
+}
+
+// namedError is formatted only on demand, because most callers of TryLock discard the message. It embeds the
+// detailedError, so that Unwrap returns the same list with and without the names.
+type namedError struct {
+	*detailedError
+	subject Subject
+
+	// name is separate from moreNames to save an allocation for a single lock.
+	name      string
+	moreNames []string
+}
+
+// Error puts the names after the text of the sentinel. Log searches and the chaos checker rely on the message
+// beginning with that text.
+func (e *namedError) Error() string {
+	sentinel, reasons, hasReasons := strings.Cut(TextWithoutPrefix(e.detailedError), ": ")
+	text := fmt.Sprintf("redlock: %s (%s %s)", sentinel, e.subject, e.quoteNames())
+	if hasReasons {
+		text += ": " + reasons
+	}
+	return text
+}
+
+func (e *namedError) quoteNames() string {
+	text := Quote(e.name)
+	for i, name := range e.moreNames {
+		if 1+i == maxQuotedNames {
+			return fmt.Sprintf("%s and %d more", text, len(e.moreNames)-i)
+		}
+		text += ", " + Quote(name)
+	}
+	return text
+}
+
+// Quote quotes a name for an error message. If the name is truncated, "..." follows the closing quote.
+func Quote(name string) string {
+	if len(name) <= maxQuotedBytes {
+		return strconv.Quote(name)
+	}
+	end := maxQuotedBytes
+	for end > maxQuotedBytes-utf8.UTFMax && !utf8.RuneStart(name[end]) {
+		end--
+	}
+	return strconv.Quote(name[:end]) + "..."
+}
