@@ -44,6 +44,9 @@ type Found struct {
 	Grants int
 	// Stale is the number of stale accesses and lost updates, which violate fencing (C2).
 	Stale int
+	// UnclaimedGrants and UnclaimedStale count the same events where the property is not guaranteed, such as in a plan
+	// that violates the safety assumptions. They are not included in Grants and Stale, and do not fail the run.
+	UnclaimedGrants, UnclaimedStale int `json:",omitempty"`
 	// Kept counts the failed plans that were saved in Config.Dir.
 	Kept int
 	// replayFormat is a copy of Player.replayFormat.
@@ -136,6 +139,7 @@ func (f *Found) addOutcome(p fault.Plan, o Outcome) {
 		return // The plan did not run.
 	}
 	sum := check.Records(o.Header, o.Records, check.Tally{})
+	f.countUnclaimed(o.Records, sum)
 	exhibit := newExhibit(p, o)
 	if sum.Verdict == check.False && f.Config.TimingWarnings {
 		tolerant := check.Tolerant(o.Header, o.Records)
@@ -220,7 +224,7 @@ func (f *Found) addResult(r check.Result, x *Exhibit) {
 		c.Found += n
 	}
 	f.Grants += r.Counts[check.DoubleGrant]
-	f.Stale += r.Counts[check.StaleAccess] + r.Counts[check.LostUpdate]
+	f.Stale += staleWrites(r)
 	for _, found := range r.Findings {
 		x.Marks = append(x.Marks, markOf(found))
 		c.Findings = append(c.Findings, report.Finding{
@@ -307,6 +311,8 @@ func (f *Found) Add(o *Found) {
 	f.Stats.Add(o.Stats)
 	f.Grants += o.Grants
 	f.Stale += o.Stale
+	f.UnclaimedGrants += o.UnclaimedGrants
+	f.UnclaimedStale += o.UnclaimedStale
 	f.InvalidPlans += o.InvalidPlans
 	f.injectionErrors = appendUpTo(maxErrors, f.injectionErrors, o.injectionErrors...)
 	f.warnings.add(o.warnings)

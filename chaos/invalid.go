@@ -29,8 +29,9 @@ func (f *Found) addInvalidPlan(p fault.Plan, o Outcome) {
 	f.InvalidPlans++
 	f.injectionErrors = appendUpTo(maxErrors, f.injectionErrors, fmt.Sprintf("seed %d: %v", p.Seed, o.Err))
 
-	results := check.Records(o.Header, o.Records, check.Tally{}).Results
-	violations := slices.DeleteFunc(results, func(r check.Result) bool { return !violatesSafety(r) })
+	sum := check.Records(o.Header, o.Records, check.Tally{})
+	f.countUnclaimed(o.Records, sum)
+	violations := slices.DeleteFunc(sum.Results, func(r check.Result) bool { return !violatesSafety(r) })
 	if len(violations) == 0 {
 		return
 	}

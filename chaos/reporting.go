@@ -23,6 +23,7 @@ func (f *Found) tierReport() report.Tier {
 		FirstSeed: f.Config.Seed, LastSeed: f.Config.Seed + uint64(max(f.Runs-1, 0)), Took: f.Took,
 		Holds: f.Stats.Holds, Tries: f.Stats.Refused + f.Stats.Unanswered, Failpoints: f.Stats.Points,
 		Faults: make(map[string]int), DoubleGrants: f.Grants, StaleWrites: f.Stale, Errors: f.Errors,
+		UnclaimedDoubleGrants: f.UnclaimedGrants, UnclaimedStaleWrites: f.UnclaimedStale,
 		WarnedPlans: f.warnings.plans, Warnings: f.warnings.findings, TooManyWarnings: f.hasTooManyWarnings(),
 		InvalidPlans: f.InvalidPlans, InjectionErrors: f.injectionErrors,
 	}

@@ -37,7 +37,7 @@ type note struct {
 	Errors []string `json:"errors,omitempty"`
 }
 
-// notesOn returns the notes on a tier's warnings, invalid plans and missed coverage.
+// notesOn returns the notes on a tier's warnings, unclaimed conflicts, invalid plans and missed coverage.
 func (s summary) notesOn(t Tier) (notes []note) {
 	add := func(text string, errors ...string) {
 		notes = append(notes, note{Tier: t.Name, Text: text, Errors: errors})
@@ -49,6 +49,14 @@ func (s summary) notesOn(t Tier) (notes []note) {
 	}
 	if t.warningCount() > 0 {
 		add(share(t.warningCount()) + " had a minor timing finding, which is only a warning. Use --strict to fail on any finding.")
+	}
+	if t.UnclaimedDoubleGrants > 0 {
+		add(count(t.UnclaimedDoubleGrants, "double grant") + " did not fail the run, because mutual exclusion is not " +
+			"claimed when a plan breaks the safety assumptions.")
+	}
+	if t.UnclaimedStaleWrites > 0 {
+		add(count(t.UnclaimedStaleWrites, "stale write") + " did not fail the run, because fencing is not claimed when " +
+			"the store ignores tokens.")
 	}
 	if t.InvalidPlans > 0 {
 		add(share(t.InvalidPlans)+" did not count towards coverage, because a fault could not be injected or healed.", t.InjectionErrors...)

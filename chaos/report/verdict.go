@@ -14,6 +14,9 @@ type Totals struct {
 	Kinds        int `json:"kinds"`
 	DoubleGrants int `json:"double_grants"`
 	StaleWrites  int `json:"stale_writes"`
+	// UnclaimedDoubleGrants and UnclaimedStaleWrites are not included in DoubleGrants and StaleWrites. See [Tier].
+	UnclaimedDoubleGrants int `json:"unclaimed_double_grants,omitempty"`
+	UnclaimedStaleWrites  int `json:"unclaimed_stale_writes,omitempty"`
 	// Caught and Controls include both the negative controls and the flawed lock designs in the ladder.
 	Caught   int `json:"controls_caught"`
 	Controls int `json:"controls"`
@@ -26,6 +29,8 @@ func (r *Report) Totals() (t Totals) {
 		t.Acquisitions += tier.Holds
 		t.DoubleGrants += tier.DoubleGrants
 		t.StaleWrites += tier.StaleWrites
+		t.UnclaimedDoubleGrants += tier.UnclaimedDoubleGrants
+		t.UnclaimedStaleWrites += tier.UnclaimedStaleWrites
 		for kind, n := range tier.Faults {
 			t.Faults += n
 			if n > 0 {
@@ -43,9 +48,47 @@ func (r *Report) Totals() (t Totals) {
 // String formats the totals as a one-line summary.
 func (t Totals) String() string {
 	controls := ifElse(t.Controls > 0, fmt.Sprintf("%d/%d negative controls caught", t.Caught, t.Controls), "no negative controls run")
-	return fmt.Sprintf("%s, %s of %s, %s, %s; %s",
-		count(t.Acquisitions, "acquisition"), count(t.Faults, "fault"), count(t.Kinds, "kind"),
-		count(t.DoubleGrants, "double grant"), count(t.StaleWrites, "stale write"), controls)
+	return fmt.Sprintf("%s, %s of %s, %s; %s",
+		count(t.Acquisitions, "acquisition"), count(t.Faults, "fault"), count(t.Kinds, "kind"), t.Conflicts(), controls)
+}
+
+// Conflicts formats the numbers of double grants and stale writes that were observed, and says how many of them violate
+// no guarantee.
+func (t Totals) Conflicts() string {
+	return t.doubleGrants().String() + ", " + t.staleWrites().String()
+}
+
+func (t Totals) doubleGrants() conflictCount {
+	return conflictCount{Noun: "double grant", Violations: t.DoubleGrants, Unclaimed: t.UnclaimedDoubleGrants}
+}
+
+func (t Totals) staleWrites() conflictCount {
+	return conflictCount{Noun: "stale write", Violations: t.StaleWrites, Unclaimed: t.UnclaimedStaleWrites}
+}
+
+// conflictCount counts either double grants or stale writes.
+type conflictCount struct {
+	Noun                  string
+	Violations, Unclaimed int
+}
+
+// Observed returns the number of events, whether or not they violate a guarantee.
+func (c conflictCount) Observed() int { return c.Violations + c.Unclaimed }
+
+// Remark says how many of the events violate no guarantee. It returns "" if there are none.
+func (c conflictCount) Remark() string {
+	if c.Unclaimed == 0 {
+		return ""
+	}
+	return number(c.Unclaimed) + " outside the guarantees"
+}
+
+func (c conflictCount) String() string {
+	text := count(c.Observed(), c.Noun)
+	if remark := c.Remark(); remark != "" {
+		text += " (" + remark + ")"
+	}
+	return text
 }
 
 // Claim is the overall verdict for a property.

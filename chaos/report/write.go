@@ -118,6 +118,11 @@ func (s summary) Class() string {
 	return string(s.Verdict)
 }
 
+// ConflictCounts returns the double grants, followed by the stale writes.
+func (s summary) ConflictCounts() []conflictCount {
+	return []conflictCount{s.Totals.doubleGrants(), s.Totals.staleWrites()}
+}
+
 // Drawings returns the layout of each timeline, in the order of the findings that they show.
 func (s summary) Drawings() (list []*drawing) {
 	findings := s.findings()

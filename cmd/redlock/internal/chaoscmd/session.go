@@ -100,13 +100,18 @@ func (s *session) withProgressPrinting(config chaos.Config, earlierTurns *chaos.
 // equals the previous one is not printed, as when the final totals equal the last progress line.
 func (s *session) printTotals(current, earlier *chaos.Found) {
 	earlier = cmp.Or(earlier, &chaos.Found{})
-	line := fmt.Sprintf("%-10s %s, %s, %s, %s, %s, %v\n",
+	totals := report.Totals{
+		DoubleGrants:          current.Grants + earlier.Grants,
+		StaleWrites:           current.Stale + earlier.Stale,
+		UnclaimedDoubleGrants: current.UnclaimedGrants + earlier.UnclaimedGrants,
+		UnclaimedStaleWrites:  current.UnclaimedStale + earlier.UnclaimedStale,
+	}
+	line := fmt.Sprintf("%-10s %s, %s, %s, %s, %v\n",
 		current.Config.Tier,
 		formatCount(6, current.Runs+earlier.Runs, current.Unit),
 		formatCount(7, current.Stats.Holds+earlier.Stats.Holds, "acquisitions"),
 		formatCount(6, current.Stats.Injected+earlier.Stats.Injected, "faults"),
-		formatCount(0, current.Grants+earlier.Grants, "double grants"),
-		formatCount(0, current.Stale+earlier.Stale, "stale writes"),
+		totals.Conflicts(),
 		(current.Took + earlier.Took).Round(time.Second))
 	if line != s.lastTotalsLine {
 		fmt.Fprint(s.stdout, line)

@@ -1,0 +1,81 @@
+package chaos
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/quorumlock/redlock/chaos/history"
+	"github.com/quorumlock/redlock/chaos/report"
+	"github.com/quorumlock/redlock/chaos/stage"
+	"github.com/quorumlock/redlock/internal/test/require"
+)
+
+func mustLoadOutcome(t *testing.T, name string) Outcome {
+	t.Helper()
+	file, err := os.Open(filepath.Join("testdata", "histories", name))
+	require.NoError(t, err)
+	defer file.Close()
+	header, records, err := history.ReadAll(file)
+	require.NoError(t, err)
+	return Outcome{Header: header, Records: records}
+}
+
+// Each run has two parts, as long runs of the command do. All plans after firstOutcomes pass.
+func TestConflictsOutsideTheGuaranteesAreShownButPass(t *testing.T) {
+	outside := twoHolders
+	outside.Header.Leases = false
+	invalid := outside
+	invalid.Err = stage.InjectionError{Err: errInjection}
+	unfenced := mustLoadOutcome(t, "bad-lost-update.jsonl")
+	unfenced.Header.Tokens = false
+
+	for _, c := range []struct {
+		name          string
+		firstOutcomes []Outcome
+		want          report.Verdict
+		wantText      string
+		wantJSON      string
+	}{
+		{
+			"in both parts", []Outcome{outside, outside}, report.OK,
+			"2 double grants (2 outside the guarantees)", `"unclaimed_double_grants": 2`,
+		},
+		{
+			"in an invalid plan", []Outcome{invalid}, report.OK,
+			"1 double grant (1 outside the guarantees)", `"double_grants": 0`,
+		},
+		{
+			"with a violation", []Outcome{twoHolders, outside}, report.Violated,
+			"2 double grants (1 outside the guarantees)", `"double_grants": 1`,
+		},
+		{
+			"without fencing", []Outcome{unfenced}, report.OK,
+			"1 stale write (1 outside the guarantees)", `"unclaimed_stale_writes": 1`,
+		},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			player := playerStartingWith(c.firstOutcomes...)
+			found := runPlans(t.Context(), nil, Config{}, player)
+			found.Add(runPlans(t.Context(), nil, found.Next(Config{Runs: 4}), player))
+			r := requireVerdict(t, found, c.want)
+
+			dir := t.TempDir()
+			require.NoError(t, report.Write(dir, &r))
+			wantByFile := map[string]string{
+				report.HTML:     "<b>" + strings.Replace(c.wantText, " ", "</b> ", 1),
+				report.JSON:     c.wantJSON,
+				report.Markdown: c.wantText,
+				report.JUnit:    c.wantText,
+			}
+			for name, want := range wantByFile {
+				content, err := os.ReadFile(filepath.Join(dir, name))
+				require.NoError(t, err)
+				if !strings.Contains(string(content), want) {
+					t.Errorf("%s lacks %q; the summary is:\n%s", name, want, r.Text())
+				}
+			}
+		})
+	}
+}
