@@ -110,6 +110,11 @@ func TestCasesOfSimulations(t *testing.T) {
 	runStrictCases(t, "testdata/simulations.txt", simulatedRoundTrip, "")
 }
 
+// A stalled machine makes a liveness finding inconclusive, but only if it was stalled for most of the relevant time.
+func TestCasesOfStalls(t *testing.T) {
+	runStrictCases(t, "testdata/stalls.txt", simulatedRoundTrip, "")
+}
+
 // Every case fails the strict checks. Tolerant must drop the minor timing findings and keep the serious findings.
 func TestCasesOfMinorTimingFindings(t *testing.T) {
 	runCases(t, "testdata/tolerance.txt", simulatedRoundTrip, "", func(t *testing.T, h history.Header, records []history.Record) Summary {

@@ -66,8 +66,8 @@ const (
 // Kind classifies a finding.
 type Kind string
 
-// Kinds of findings, with the violated property in parentheses. TooLittle, Missing and Undecided result in the verdict
-// Unknown.
+// Kinds of findings, with the violated property in parentheses. TooLittle, Missing, Stalled and Undecided result in the
+// verdict Unknown.
 const (
 	// DoubleGrant means that a lock was granted while another client believed that it held the lock (C1).
 	DoubleGrant Kind = "double grant"
@@ -119,6 +119,8 @@ const (
 	TooLittle Kind = "too little"
 	// Missing means that the history is incomplete or corrupt.
 	Missing Kind = "missing"
+	// Stalled means that a liveness limit was exceeded while the machine was overloaded or suspended.
+	Stalled Kind = "stalled"
 	// Undecided means that the checker could not reach a verdict.
 	Undecided Kind = "undecided"
 )
@@ -138,7 +140,7 @@ type Finding struct {
 
 // Verdict returns False if the finding is a violation, or Unknown if it only makes the check inconclusive.
 func (f Finding) Verdict() Verdict {
-	if f.Kind == TooLittle || f.Kind == Missing || f.Kind == Undecided {
+	if f.Kind == TooLittle || f.Kind == Missing || f.Kind == Stalled || f.Kind == Undecided {
 		return Unknown
 	}
 	return False

@@ -53,6 +53,7 @@ var kindDescriptions = []kindDescription{
 	{Overtaken, "a waiter was overtaken by a later call"},
 	{TooMuch, "a node ran more scripts than allowed"},
 	{Missing, "the history is incomplete"},
+	{Stalled, "this machine was overloaded or suspended"},
 	{Undecided, "a checker could not reach a verdict"},
 	{TooLittle, "test coverage was insufficient"},
 }

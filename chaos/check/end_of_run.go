@@ -58,7 +58,7 @@ var (
 		history.Hold, history.Try, history.Read, history.Write, history.Recover, history.Leftover, history.Final, history.Visit,
 		history.Candidacy,
 	}
-	unnamedKinds = []history.Kind{history.Fault, history.Node, history.Event, history.Load, history.Interrupt}
+	unnamedKinds = []history.Kind{history.Fault, history.Node, history.Event, history.Load, history.Stall, history.Interrupt}
 )
 
 // whyInvalid returns the reason why a record is invalid, or "" if it is valid.
@@ -105,7 +105,10 @@ func (r run) checkRecovery() Result {
 			found.add(Stuck, recordList(l), "%s could not be acquired within %v after all faults were healed: %s", l.Name, took, l.Text)
 		case r.hasPlan && took > bound:
 			found.add(Stuck, recordList(l), "%s took %v to acquire after all faults were healed (limit %v)", l.Name, took, bound)
+		default:
+			continue
 		}
+		r.excuseIfStalled(found, interval{l.Call, l.Return})
 	}
 	return found.toResult(Result{Name: "recovery", Claim: C3, Waived: r.interrupted() && len(found) == 0, Checked: len(recoveries)})
 }
@@ -119,6 +122,7 @@ func (r run) checkLeftovers() Result {
 			text += fmt.Sprintf(": %s (nodes %v)", key.Text, key.Nodes)
 		}
 		found.add(Left, recordList(key), "%s", text)
+		r.excuseIfStalled(found, interval{key.Call - stage.LeftoverSearch(r.plan), key.Call})
 	}
 	return found.toResult(Result{Name: "leftovers", Claim: C3, Waived: r.interrupted() && len(found) == 0, Checked: len(found)})
 }

@@ -26,6 +26,7 @@ func (r run) checkLeader() Result {
 			election := history.Record{Kind: history.Try, Name: stage.Names(r.plan)[0], Call: vacancy.from, Return: vacancy.to}
 			found.add(Leaderless, recordList(election), "%s had no leader from %v to %v, although no fault was active (limit %v)",
 				election.Name, vacancy.from, vacancy.to, bound)
+			r.excuseIfStalled(found, vacancy)
 		}
 	}
 	return found.toResult(Result{Name: "leader", Claim: C3, Checked: len(candidacies)})

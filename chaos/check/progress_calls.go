@@ -218,6 +218,7 @@ func (bc *boundsChecker) findOvertaker(c *call, wait interval) bool {
 		"%s: %s could reach a quorum and waited from %v to %v, but was overtaken by %s, whose call started %v "+
 			"later and acquired the lock at %v (a call may overtake a waiter only if it starts at most %v later)",
 		c.Name, clientLabel(c.Record), c.Call, c.served, clientLabel(later.Record), later.Call-c.Call, later.served, bc.order)
+	bc.excuseIfStalled(bc.found, interval{wait.from, later.served})
 	return true
 }
 
@@ -245,5 +246,6 @@ func (bc *boundsChecker) findSpuriousFailure(c *call) bool {
 	bc.found.add(Idle, recordList(c.Record),
 		"%s was available and %s could reach a quorum, but its non-blocking call failed at %v: %s",
 		c.Name, clientLabel(c.Record), c.Return, c.Text)
+	bc.excuseIfStalled(bc.found, during)
 	return true
 }

@@ -59,6 +59,7 @@ func (bc *boundsChecker) findIdleLocks(d *demand) (found bool) {
 			"%s remained available from %v to %v while clients that could reach a quorum were "+
 				"waiting; the first was %s, waiting since %v (limit %v)",
 			strings.Join(d.names, " and "), idle.from, idle.to+bc.grant, clientLabel(c.Record), c.Call, allowed+bc.grant)
+		bc.excuseIfStalled(bc.found, interval{idle.from, idle.to + bc.grant})
 	}
 	return found
 }

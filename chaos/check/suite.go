@@ -47,6 +47,8 @@ type run struct {
 	records []history.Record
 	// keyLife is the longest time that a key lives without renewal.
 	keyLife time.Duration
+	// stalls has the times at which the machine did not run the suite.
+	stalls []interval
 	// tolerant makes the checkers accept minor timing findings; see Tolerant.
 	tolerant bool
 }
@@ -54,7 +56,7 @@ type run struct {
 // newRun parses the plan of a history. The run can be checked even if there is an error.
 func newRun(h history.Header, records []history.Record) (run, error) {
 	plan, err := fault.ParsePlayedPlan(h.Plan)
-	return run{Header: h, plan: plan, hasPlan: err == nil, records: records, keyLife: keyLife(plan)}, err
+	return run{Header: h, plan: plan, hasPlan: err == nil, records: records, keyLife: keyLife(plan), stalls: stallTimes(records)}, err
 }
 
 func keyLife(p fault.Plan) time.Duration { return stage.KeyTTL(p) * 11 / 10 }

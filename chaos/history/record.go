@@ -53,6 +53,9 @@ const (
 	// Hold. Outcome is OK if the call returned after its context was cancelled, and Fail if it returned earlier. Text
 	// contains the error.
 	Candidacy Kind = "candidacy"
+	// Stall records that the suite's own process was ready to run from Call until Return, but did not get the CPU. It
+	// occurs only in real time, when the machine is overloaded or suspended.
+	Stall Kind = "stall"
 	// Interrupt records that the run was interrupted, so the recovery phase is missing or incomplete.
 	Interrupt Kind = "interrupt"
 )

@@ -105,6 +105,11 @@ func (e InjectionError) Unwrap() error { return e.Err }
 // An interrupted run skips the rest of the recovery phase and reports no errors, because the signal that cancelled ctx
 // may also have terminated the servers.
 func (s *Stage) Play(ctx context.Context) Result {
+	stopRecordingStalls := func() {}
+	if isRealTime(s.Plan) {
+		// A delay of more than the node timeout can make a request to a healthy node fail.
+		stopRecordingStalls = recordStalls(s.Log, NodeTimeout(s.Plan.TTL))
+	}
 	actual := s.Plan
 	var errs []error
 	if getsOvertime(s.Plan) {
@@ -122,6 +127,7 @@ func (s *Stage) Play(ctx context.Context) Result {
 	if ctx.Err() == nil {
 		errs = append(errs, s.runRecoveryPhase(ctx))
 	}
+	stopRecordingStalls()
 	if ctx.Err() != nil {
 		s.Log.Add(history.Record{Kind: history.Interrupt, Call: s.Log.Now()})
 		errs = nil
@@ -242,7 +248,7 @@ func (s *Stage) recordLeftovers(ctx context.Context, keys []string) {
 // A request that a fault has delayed may arrive only now, and a busy machine may be slow. So the test is repeated until
 // a deadline, and keys are reported only if no repetition is clean.
 func (s *Stage) findLeftovers(ctx context.Context, names []string, longTTL time.Duration) ([]string, error) {
-	for end := time.Now().Add(2*Bound(s.Plan) + longTTL); ; {
+	for end := time.Now().Add(LeftoverSearch(s.Plan) + longTTL); ; {
 		workload.Idle(ctx, s.Plan.TTL)
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
