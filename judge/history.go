@@ -48,11 +48,16 @@ func readHistory(file io.Reader) (*history, error) {
 	h := &history{holdsByName: make(map[string][]hold)}
 	lines := bufio.NewScanner(file)
 	lines.Buffer(nil, maxLineSize)
+	hasHeader := false
 	for line := 1; lines.Scan(); line++ {
 		var err error
-		if line == 1 {
+		switch {
+		case len(bytes.TrimSpace(lines.Bytes())) == 0:
+			continue
+		case !hasHeader:
+			hasHeader = true
 			err = h.readHeader(lines.Bytes())
-		} else {
+		default:
 			err = h.readRecord(lines.Bytes(), line)
 		}
 		if err != nil {
@@ -104,7 +109,7 @@ func (h *history) readRecord(text []byte, line int) error {
 	case "try": // A lock may refuse any call and still be safe.
 	case "fault", "node", "event": // The model must hold under any fault.
 	case "read", "write": // These are about the store behind the lock.
-	case "candidacy", "visit", "leftover", "load": // These are about progress and cost.
+	case "candidacy", "visit", "leftover", "load", "stall": // These are about progress and cost.
 	default:
 		return fmt.Errorf("unsupported record kind %q", r.Kind)
 	}

@@ -68,6 +68,8 @@ func TestModel(t *testing.T) {
 		"waiting reader, small token": {fenced(writer(1, 2, 3, 2), reader(0, 5, 6, 1)), badTokens},
 		"interrupted run":             {fencedHeader + writer(1, 2, 3, 1) + `{"kind":"interrupt"}`, accepted},
 		"tokens fit only in pairs":    {fenced(writer(1, 3, 4, 1), writer(1, 5, 6, 2), writer(1, 2, 2, 3)), badTokens},
+		"blank lines":                 {"\n" + fenced(writer(1, 2, 3, 1), " \r\n") + "\n", accepted},
+		"stalled machine":             {fenced(writer(1, 2, 3, 1), `{"kind":"stall"}`+"\n"), accepted},
 		"byte-order mark":             {"\ufeff" + fenced(writer(1, 2, 3, 1)), accepted},
 	} {
 		if got, reason := checkHistory(strings.NewReader(c.history), hangTimeout); got != c.want {

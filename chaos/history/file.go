@@ -55,7 +55,7 @@ func WriteAll(w io.Writer, h Header, records []Record) error {
 }
 
 // ReadAll reads a history from r. If a line cannot be parsed, it returns the preceding records and an error that
-// includes the line number. If the header cannot be parsed, the returned Header is empty.
+// includes the line number. If the header cannot be parsed, the returned Header is empty. Blank lines are ignored.
 //
 // A missing final newline is also an error, because it indicates that the writer was killed and records may be missing.
 // If the history exceeds the size limits, ReadAll returns ErrTooLarge with no header or records.
@@ -75,15 +75,18 @@ func readLines(r io.Reader) (h Header, records []Record, err error) {
 	in := bufio.NewScanner(r)
 	in.Buffer(nil, MaxLineSize+len("\n"))
 	in.Split(func(data []byte, atEOF bool) (int, []byte, error) {
-		truncated = truncated || atEOF && len(data) > 0 && bytes.IndexByte(data, '\n') < 0
+		truncated = truncated || atEOF && !isBlank(data) && bytes.IndexByte(data, '\n') < 0
 		return bufio.ScanLines(data, atEOF)
 	})
 	for in.Scan() {
 		line++
-		if line == 1 {
+		if isBlank(in.Bytes()) {
+			continue
+		}
+		if h.Version == 0 {
 			h, err = parseHeader(in.Bytes())
 			if err != nil {
-				return Header{}, nil, fmt.Errorf("history, line 1: %w", err)
+				return Header{}, nil, fmt.Errorf("history, line %d: %w", line, err)
 			}
 			continue
 		}
@@ -109,11 +112,13 @@ func readLines(r io.Reader) (h Header, records []Record, err error) {
 		err = fmt.Errorf("history, line %d: %w", line+1, in.Err())
 	case truncated:
 		err = fmt.Errorf("history, line %d: the file is truncated (no final newline): %w", line, io.ErrUnexpectedEOF)
-	case line == 0:
+	case h.Version == 0:
 		err = errors.New("history: the file is empty")
 	}
 	return h, records, err
 }
+
+func isBlank(line []byte) bool { return len(bytes.TrimSpace(line)) == 0 }
 
 func parseHeader(line []byte) (h Header, err error) {
 	line = bytes.TrimPrefix(line, []byte("\ufeff")) // Some editors add a byte-order mark.

@@ -48,13 +48,14 @@ func TestBadFiles(t *testing.T) {
 		records       int
 	}{
 		{"", "is empty", 0},
+		{"\r\n\n", "is empty", 0},
 		{strings.Replace(sampleFile, `"version":1`, `"version":2`, 1), "line 1: unsupported format version 2, expected version 1", 0},
 		{strings.Replace(sampleFile, `"version":1,`, "", 1), "line 1: unsupported format version 0", 0},
 		{sampleFile[:40], "line 1", 0},
 		{sampleFile[:len(sampleFile)-9], "line 3", 1},
 		{sampleFile[:len(sampleFile)-1], "line 3: the file is truncated", 2},
 		{sampleFile + "noise\n" + sampleFile, "line 4", 2},
-		{sampleFile + "\n" + sampleFile, "line 4", 2},
+		{sampleFile + "\nnoise\n", "line 5", 2},
 		{sampleFile + `{"kind":"try","call":1} {}` + "\n", "line 4", 2},
 		{sampleFile + `{"kind":"try","call":"soon"}` + "\n", "line 4", 2},
 		// A line may hold a plan of a megabyte, but the reader gives up on an endless line.
@@ -95,5 +96,20 @@ func TestByteOrderMark(t *testing.T) {
 	h, _, err := ReadAll(strings.NewReader("\ufeff" + `{"version":1,"lock":"redlock"}` + "\r\n"))
 	if err != nil || h.Lock != "redlock" {
 		t.Errorf("%+v, %v", h, err)
+	}
+}
+
+func TestBlankLinesAndCRLFAreIgnored(t *testing.T) {
+	wantHeader, wantRecords, _ := ReadAll(strings.NewReader(sampleFile))
+	for _, text := range []string{
+		sampleFile + "\n",
+		sampleFile + " \t",
+		"\n" + sampleFile,
+		strings.ReplaceAll(sampleFile, "\n", "\r\n\r\n"),
+	} {
+		h, records, err := ReadAll(strings.NewReader(text))
+		if err != nil || h != wantHeader || !reflect.DeepEqual(records, wantRecords) {
+			t.Errorf("%q: got %+v, %+v, %v", text, h, records, err)
+		}
 	}
 }
