@@ -102,6 +102,7 @@ func (t Timeline) draw(prefix string, limit int) *drawing {
 	d.drawShades(faults)
 	d.drawRecords()
 	d.Doubles, d.Found = d.markBoxes(overlaps(d.Records)), d.markBoxes(d.Marks)
+	d.labelDoubles()
 	return d
 }
 

@@ -3,6 +3,7 @@ package report
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -106,10 +107,36 @@ func (d *drawing) markBoxes(marks []Mark) (boxes []box) {
 			}
 		}
 		b := d.spanning(m.From, m.To, 2, box{Title: m.Text + ", " + formatInterval(m.From, m.To), More: roundTimes(m.Text), Y: top, H: bottom - top})
-		b.LabelX = b.X + b.W + 4
 		boxes = append(boxes, b)
 	}
 	return boxes
+}
+
+// labelDoubles labels the intervals with two holders where there is room: to the right of an interval, or to its left
+// at the edge of the drawing. Intervals that are close together therefore share a label.
+func (d *drawing) labelDoubles() {
+	const text, gap = "two holders", 4
+	// These labels are bold and larger than others.
+	textW := 1.25 * width(text)
+	occupied := slices.Clone(d.Doubles)
+	for i := range d.Doubles {
+		b := &d.Doubles[i]
+		label := box{X: b.X + b.W + gap, Y: b.Y, W: textW}
+		if label.X+label.W > d.W {
+			label.X = math.Round(b.X - gap - textW)
+		}
+		if label.X < 0 || slices.ContainsFunc(occupied, label.collides) {
+			continue
+		}
+		b.Label = text
+		b.LabelX = label.X
+		occupied = append(occupied, label)
+	}
+}
+
+// collides reports whether two boxes in the same lane overlap.
+func (b box) collides(other box) bool {
+	return b.Y == other.Y && b.X < other.X+other.W && other.X < b.X+b.W
 }
 
 // commonDigits returns how many leading digits all tokens in the window share. It never counts the last three digits.
