@@ -27,6 +27,11 @@ func (f *Found) tierReport() report.Tier {
 		WarnedPlans: f.warnings.plans, Warnings: f.warnings.findings, TooManyWarnings: f.hasTooManyWarnings(),
 		InvalidPlans: f.InvalidPlans, InjectionErrors: f.injectionErrors,
 	}
+	if plan, err := fault.ParsePlan(f.Config.Plan); f.Config.Plan != "" && err == nil {
+		// Every replay of a plan uses the plan's own seed.
+		t.FirstSeed = plan.Seed
+		t.LastSeed = plan.Seed
+	}
 	for kind, n := range f.Stats.Faults {
 		t.Faults[string(kind)] = n
 	}

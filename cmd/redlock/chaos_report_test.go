@@ -55,3 +55,18 @@ func TestChaosReportIncludesAnOutputError(t *testing.T) {
 		t.Errorf("junit.xml lacks the error: %s", text)
 	}
 }
+
+// The plan breaks the safety assumptions, so its double grants must be shown without failing the run.
+func TestChaosReplayShowsItsSeedAndWhatItObserved(t *testing.T) {
+	dir := t.TempDir()
+	plan := filepath.Join(dir, "loss.plan")
+	const text = "tier sim\nseed 10\nnodes 3\nclients 5\nnames 1\nttl 1s\nmaxttl 1s\nduration 3s\npersist none\nguard off\n" +
+		"fault 1s +10ms node 1,2,3 kill-empty\nfault 2s +10ms node 1,2,3 kill-empty\n"
+	require.NoError(t, os.WriteFile(plan, []byte(text), 0o644))
+	output, err := exec.Command(binary, "chaos", "replay", plan, "--times", "2", "--report", dir).CombinedOutput()
+	if err != nil {
+		t.Fatalf("%v: %s", err, output)
+	}
+	clitest.AssertMatches(t, string(output), `^sim .* [1-9]\d* double grants \(\d+ outside the guarantees\)`, `^replayed the plan with seed 10$`)
+	clitest.AssertMatches(t, clitest.ReadFile(filepath.Join(dir, "summary.json")), `^  "seed": 10,$`, `"last_seed": 10,$`)
+}

@@ -13,6 +13,7 @@ import (
 	"github.com/quorumlock/redlock/chaos"
 	"github.com/quorumlock/redlock/chaos/check"
 	"github.com/quorumlock/redlock/chaos/fault"
+	"github.com/quorumlock/redlock/chaos/report"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
@@ -77,24 +78,33 @@ func (c *replayCommand) Run(streams cli.Streams) int {
 
 // replay runs the saved fault plan on the user's nodes, if any are given, and otherwise on the plan's tier.
 func (c *replayCommand) replay(s *session) {
-	config := chaos.Config{Runs: c.Times, Dir: c.Report}
-	if len(c.Nodes) == 0 {
-		result, err := chaos.Replay(s.ctx, c.Plan, s.withProgressPrinting(config, nil))
-		s.addResult("replay", result, err)
-		return
-	}
-	config, err := chaos.Load(c.Plan, config)
+	config, err := chaos.Load(c.Plan, chaos.Config{Runs: c.Times, Dir: c.Report})
 	if err != nil {
 		s.addResult("replay", nil, err)
 		return
 	}
-	s.runOnUserNodes(connect.Flags{Nodes: c.Nodes, Namespace: c.Namespace}, config)
+	s.report.Seed = config.Seed
+	switch {
+	case len(c.Nodes) > 0:
+		s.runOnUserNodes(connect.Flags{Nodes: c.Nodes, Namespace: c.Namespace}, config)
+	case config.Tier == chaos.Nodes:
+		s.addResult("replay", nil, fmt.Errorf("%s is a plan for user-supplied nodes: specify them with --nodes", c.Plan))
+	default:
+		result, err := chaos.Run(s.ctx, s.withProgressPrinting(config, nil))
+		s.addResult("replay", result, err)
+	}
+	if len(s.report.Tiers) > 0 {
+		fmt.Fprintf(s.stdout, "replayed the plan with seed %d\n", config.Seed)
+	}
 }
 
 // recheckCommand holds the argument of "redlock chaos recheck".
 type recheckCommand struct {
 	History string `arg:"" help:"Path to the history."`
 }
+
+// verdictWords has the words that the reports use for a checker's verdict.
+var verdictWords = map[check.Verdict]report.Verdict{check.True: report.OK, check.False: report.Violated, check.Unknown: report.Undecided}
 
 // Run prints the verdict of each checker on the saved history, and returns the exit status.
 func (c *recheckCommand) Run(streams cli.Streams) int {
@@ -112,7 +122,7 @@ func (c *recheckCommand) Run(streams cli.Streams) int {
 		if result.Claim != "" {
 			property = " (" + result.Claim.Property() + ")"
 		}
-		fmt.Fprintf(streams.Stdout, "  %-10s %s%s%s\n", result.Name, result.Verdict, waived, property)
+		fmt.Fprintf(streams.Stdout, "  %-10s %s%s%s\n", result.Name, verdictWords[result.Verdict], waived, property)
 		for _, finding := range result.Findings {
 			fmt.Fprintf(streams.Stdout, "             %s: %s\n", finding.Kind.Headline(), display.Printable(finding.Text))
 		}

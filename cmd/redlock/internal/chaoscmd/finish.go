@@ -11,17 +11,6 @@ import (
 	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
 )
 
-// removeCIResults removes the files that a CI system would publish as the result of this run, if the run were killed
-// before it replaced them.
-func removeCIResults(reportDir string) {
-	if reportDir == "" {
-		return // No report can be written there, and the files in the working directory are not ours.
-	}
-	for _, name := range []string{report.JUnit, report.Markdown} {
-		_ = os.Remove(filepath.Join(reportDir, name)) // An unusable directory is reported when the report is written.
-	}
-}
-
 // finish prints the result, writes the report, and returns the exit status.
 func (s *session) finish(streams cli.Streams, reportDir string) int {
 	fmt.Fprint(s.stdout, "\n"+s.report.Text())

@@ -81,6 +81,7 @@ func TestOnlyADefaultRunAcceptsAMinorDelay(t *testing.T) {
 
 	requireResult(t, cli.ExitOK, "Warning: "+finding, "--tier", "sim", "--report", dir)
 	requireResult(t, cli.ExitFailure, "Failed: "+finding, "replay", filepath.Join(dir, "sim-0.plan"), "--report", dir)
+	requireResult(t, cli.ExitFailure, "progress   violated (liveness)", "recheck", filepath.Join(dir, "sim-0.history"))
 	requireResult(t, cli.ExitFailure, finding, "recheck", filepath.Join(dir, "sim-0.history"))
 	requireResult(t, cli.ExitFailure, "Failed: "+finding, "--tier", "sim", "--strict", "--report", dir)
 }

@@ -53,6 +53,9 @@ func runSession(streams cli.Streams, reportDir, reproCommandLine string, run fun
 		report: &report.Report{Began: time.Now(), Command: redact(reproCommandLine)},
 	}
 	removeCIResults(reportDir)
+	if err := prepareReportDir(reportDir); err != nil {
+		return streams.Failf(cli.ExitNoResult, "cannot write the report: %v; choose another directory with --report", err)
+	}
 	run(s)
 	s.report.Took = time.Since(s.report.Began)
 	s.report.Versions = report.Versions{
