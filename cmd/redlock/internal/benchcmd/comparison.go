@@ -35,7 +35,7 @@ const (
 type setup struct {
 	Lock  lockKind `json:"lock"`
 	Nodes []string `json:"nodes"`
-	// ToleratedFailures is the number of nodes that may fail in addition to those that are already unavailable.
+	// ToleratedFailures is the number of servers that may fail in addition to those that are already unavailable.
 	ToleratedFailures int `json:"tolerated_failures"`
 }
 

@@ -10,7 +10,6 @@ import (
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
-	"github.com/quorumlock/redlock/quorum"
 	"github.com/quorumlock/redlock/redlock"
 )
 
@@ -26,6 +25,7 @@ type nodeStatus struct {
 	Error string `json:"error,omitempty"`
 
 	node connect.Node
+	placement
 }
 
 func (s nodeStatus) isUsable() bool { return s.Error == "" }
@@ -43,7 +43,11 @@ func (r *runner) checkNodes(ctx context.Context, nodes []connect.Node) []nodeSta
 	checking.Wait()
 	// The round trips are measured one node at a time, so that they do not include the load of the other checks.
 	for i, n := range nodes {
-		statuses[i].RTT = measureRoundTrip(ctx, n, fleets[i].lockKey(n, testLockName), r.flags.TimeoutOr(connect.DiagnosticTimeout))
+		timeout := r.flags.TimeoutOr(connect.DiagnosticTimeout)
+		statuses[i].RTT = measureRoundTrip(ctx, n, fleets[i].lockKey(n, testLockName), timeout)
+		if n.IsVoter() && statuses[i].isUsable() {
+			statuses[i].placement = readPlacement(ctx, n, timeout)
+		}
 	}
 	return statuses
 }
@@ -93,19 +97,6 @@ func checkQuorum(statuses []nodeStatus) error {
 	}
 	return fmt.Errorf("%w: %s", redlock.ErrNoQuorum, strings.Join(failures, "; "))
 }
-
-// toleratedFailures returns how many more nodes can fail without any group losing its quorum. It is negative if a group
-// has already lost it.
-func toleratedFailures(statuses []nodeStatus) int {
-	tolerated := len(statuses)
-	for _, group := range splitIntoGroups(statuses) {
-		tolerated = min(tolerated, spareNodes(len(usableNodes(group)), len(group)))
-	}
-	return tolerated
-}
-
-// spareNodes returns the number of usable nodes beyond the quorum of a fleet.
-func spareNodes(usable, fleetSize int) int { return usable - quorum.Majority(fleetSize) }
 
 func splitIntoGroups(statuses []nodeStatus) [][]nodeStatus {
 	return slices.Collect(slices.Chunk(statuses, statuses[0].node.Layout.N))

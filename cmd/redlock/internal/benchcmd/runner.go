@@ -84,7 +84,9 @@ func (r *runner) measure(ctx context.Context) error {
 
 // measureComparison compares allNodes with the plain lock and with smaller fleets, and then closes their connections.
 func (r *runner) measureComparison(ctx context.Context, allNodes *privateFleet) error {
-	usable := usableNodes(splitIntoGroups(r.report.Nodes)[0])
+	statuses := slices.Clone(splitIntoGroups(r.report.Nodes)[0])
+	statuses = slices.DeleteFunc(statuses, func(s nodeStatus) bool { return !s.isUsable() })
+	usable := usableNodes(statuses)
 	plain := newPlainLock(ctx, allNodes, usable[0])
 	defer plain.close()
 	r.report.PlainConnections = len(plain.connections)
@@ -98,7 +100,7 @@ func (r *runner) measureComparison(ctx context.Context, allNodes *privateFleet) 
 		if err := subset.activate(ctx); err != nil {
 			return err
 		}
-		candidates = append(candidates, newCandidate(redlockKind, subset.nodes(), spareNodes(size, size), subset.uncontendedCycle))
+		candidates = append(candidates, newCandidate(redlockKind, subset.nodes(), toleratedInFleet(statuses[:size]), subset.uncontendedCycle))
 	}
 	candidates = append(candidates, newCandidate(redlockKind, allNodes.nodes(), toleratedFailures(r.report.Nodes), allNodes.uncontendedCycle))
 	return r.compare(ctx, candidates)

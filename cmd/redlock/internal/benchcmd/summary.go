@@ -27,6 +27,9 @@ func (r *report) summarize() string {
 	tolerated := "no " + failure
 	if oneCaller.ToleratedFailures > 0 {
 		tolerated = display.Plural(oneCaller.ToleratedFailures, failure)
+		if slices.ContainsFunc(r.Nodes, nodeStatus.hasUnknownCoverage) {
+			tolerated += " (if " + fullCoverageSetting + " is no)"
+		}
 	}
 	return fmt.Sprintf("On %s, redlock tolerates %s and has %s the throughput of a plain SET NX lock with 1 caller, and %s with %d callers.",
 		nodes, tolerated, formatRatio(oneCaller.Ratio), formatRatio(manyCallers.Ratio), manyCallers.Callers)
@@ -70,6 +73,10 @@ func (r *report) deploymentNotes() []string {
 	if slices.ContainsFunc(usable, connect.Node.IsVoter) {
 		notes = append(notes, "On a cluster each node is a hash slot, and nodes on the same master fail together. "+
 			"redlock doctor shows their placement.")
+	}
+	if slices.ContainsFunc(r.Nodes, nodeStatus.requiresFullCoverage) {
+		notes = append(notes, fullCoverageSetting+" is yes, so one failed master stops the whole cluster until it is "+
+			"replaced. TOLERATES does not count recovery by failover. Set it to no on every server.")
 	}
 	if groups := len(splitIntoGroups(r.Nodes)); groups > 1 {
 		notes = append(notes, fmt.Sprintf("The nodes form %d groups, and each lock uses one group. "+
