@@ -102,13 +102,28 @@ func TestHelpExamplesParse(t *testing.T) {
 	})
 }
 
-func TestHelpTopicsCompleteInBash(t *testing.T) {
+func TestCompletionInBash(t *testing.T) {
 	t.Parallel()
 	if err := exec.Command("bash", "-c", "type compgen").Run(); err != nil {
 		t.Skip("bash with completion support is required:", err)
 	}
 	_, script, _ := runInProcess("completion", "bash")
-	for typed, want := range map[string]string{"he": "help", "help in": "inspect init", "help chaos re": "replay recheck", "help exec --": ""} {
+	for typed, want := range map[string]string{
+		"he":                         "help",
+		"help in":                    "inspect init",
+		"help chaos re":              "replay recheck",
+		"help exec --":               "",
+		"chaos --tier ''":            "core sim stack processes cluster sentinel docker",
+		"chaos run --tier = core,s":  "core,sim core,stack core,sentinel",
+		"chaos --tier sim --str":     "--strict",
+		"chaos --faults kill-e":      "kill-empty",
+		"chaos --work m":             "minhold maintenance",
+		"chaos --report replay --ti": "--tier",
+		"exec --signal-scope ''":     "job command",
+		"exec --ttl ''":              "",
+		"exec -E ''":                 "",
+		"exec --try --verbo":         "--verbose",
+	} {
 		bash := exec.Command("bash")
 		bash.Stdin = strings.NewReader(script + "set -- " + typed + `; COMP_WORDS=(redlock "$@") COMP_CWORD=$#; _redlock; echo "${COMPREPLY[*]}"`)
 		if got, err := bash.Output(); err != nil || string(got) != want+"\n" {

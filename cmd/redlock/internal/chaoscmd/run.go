@@ -18,10 +18,10 @@ import (
 
 // runCommand holds the flags of "redlock chaos run", which is also what "redlock chaos" alone does.
 type runCommand struct {
-	Tiers     []string         `name:"tier" type:"list" placeholder:"TIER" group:"Test" help:"Comma-separated tiers to run: core, sim, stack, processes, cluster, sentinel, docker (default: the first four, where this machine supports them)."`
+	Tiers     tierList         `name:"tier" type:"list" placeholder:"TIER" group:"Test" help:"Comma-separated tiers to run: core, sim, stack, processes, cluster, sentinel, docker (default: the first four, where this machine supports them)."`
 	Duration  time.Duration    `default:"15s" placeholder:"DUR" group:"Test" help:"Run time for each tier (default: ${default}). Runs can last for hours: tiers alternate and memory use does not grow."`
 	Seed      *uint64          `placeholder:"N" group:"Test" help:"Seed of the first fault plan. Later plans use consecutive seeds (default: random)."`
-	Faults    []fault.Kind     `type:"list" placeholder:"KIND" group:"Test" help:"Inject only these faults, on tiers that support them: ${faults} (default: all)."`
+	Faults    faultList        `type:"list" placeholder:"KIND" group:"Test" help:"Inject only these faults, on tiers that support them: ${faults} (default: all)."`
 	Work      string           `enum:",exclusive,shared,permits,sets,once,any,minhold,leader,maintenance" default:"" placeholder:"WORKLOAD" group:"Test" help:"Client workload; see Workloads below (default: chosen by the seed, excluding minhold and maintenance)."`
 	Nodes     connect.NodeList `placeholder:"URL" env:"REDLOCK_CHAOS_NODES" group:"Connection" help:"Run against these masters instead of the tiers, injecting only network faults."`
 	Namespace string           `group:"Connection" help:"Namespace for the locks on --nodes (default: the ?namespace= parameter of the URLs)."`
@@ -39,6 +39,15 @@ type runCommand struct {
 
 // allTiers lists the tiers in the order in which they are run and reported.
 var allTiers = []string{"core", "sim", "stack", "processes", "cluster", "sentinel", "docker"}
+
+// tierList and faultList are the types of --tier and --faults. Shell completion offers their Choices.
+type (
+	tierList  []string
+	faultList []fault.Kind
+)
+
+func (tierList) Choices() []string  { return allTiers }
+func (faultList) Choices() []string { return strings.Fields(joinKinds(fault.Kinds(), " ")) }
 
 // timePerTierInRotation is how long one tier runs before the next one does. The tiers alternate so
 // that a long run has results from all of them even if it is interrupted.

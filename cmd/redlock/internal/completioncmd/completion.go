@@ -5,7 +5,6 @@ package completioncmd
 
 import (
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 
@@ -31,21 +30,19 @@ func (c *Command) Run(streams cli.Streams) int {
 	}
 	switch c.Shell {
 	case "fish":
-		cli.WalkCommands(c.Grammar, func(path []string, command *kong.Node) {
-			writeFishRules(streams.Stdout, path, command)
-		})
+		writeFishScript(streams.Stdout, c.Grammar)
 	case "zsh":
-		// With bashcompinit loaded, zsh understands the script for bash.
-		fmt.Fprintln(streams.Stdout, "autoload -U +X bashcompinit && bashcompinit")
-		writeBashScript(streams.Stdout, c.Grammar)
+		writeLookup(streams.Stdout, c.Grammar)
+		fmt.Fprint(streams.Stdout, zshScript)
 	default:
-		writeBashScript(streams.Stdout, c.Grammar)
+		writeLookup(streams.Stdout, c.Grammar)
+		fmt.Fprint(streams.Stdout, bashScript)
 	}
 	return cli.ExitOK
 }
 
 // helpTopics copies the commands below parent without their flags and arguments, for completion after "redlock help".
-// It omits help itself, because fish would treat that topic as already typed.
+// It omits help itself.
 func helpTopics(parent *kong.Node) []*kong.Node {
 	var topics []*kong.Node
 	for _, command := range parent.Children {
@@ -54,80 +51,6 @@ func helpTopics(parent *kong.Node) []*kong.Node {
 		}
 	}
 	return topics
-}
-
-// bashTemplate is the completion script for bash. The first %s is replaced by case branches that find the current
-// subcommand from the words typed so far. The second %s is replaced by case branches that list the words that may
-// follow each subcommand.
-const bashTemplate = `_redlock() {
-	local cur=${COMP_WORDS[COMP_CWORD]} at= words= i
-	COMPREPLY=()
-	for ((i = 1; i < COMP_CWORD; i++)); do
-		if [ "${COMP_WORDS[i]}" = -- ]; then
-			((i + 1 < COMP_CWORD)) || COMPREPLY=($(compgen -c -- "$cur"))
-			return
-		fi
-		case "$at ${COMP_WORDS[i]}" in
-%s		esac
-	done
-	case "$at" in
-%s	esac
-	COMPREPLY=($(compgen -W "$words" -- "$cur"))
-}
-complete -o default -F _redlock redlock
-`
-
-// writeBashScript fills in bashTemplate for all commands of the grammar.
-func writeBashScript(out io.Writer, grammar *kong.Node) {
-	var commandCases, wordCases string
-	cli.WalkCommands(grammar, func(path []string, command *kong.Node) {
-		fullName := strings.Join(path, " ")
-		if len(path) > 0 {
-			parentName := strings.Join(path[:len(path)-1], " ")
-			commandCases += fmt.Sprintf("\t\t'%s %s') at='%s' ;;\n", parentName, command.Name, fullName)
-		}
-		words := append(subcommandNames(command), argumentValues(command)...)
-		for _, flag := range acceptedFlags(command) {
-			words = append(words, "--"+flag.Name)
-		}
-		wordCases += fmt.Sprintf("\t'%s') words='%s' ;;\n", fullName, strings.Join(words, " "))
-	})
-	fmt.Fprintf(out, bashTemplate, commandCases, wordCases)
-}
-
-// writeFishRules writes the fish rules for everything that may follow one command.
-func writeFishRules(out io.Writer, path []string, command *kong.Node) {
-	escape := strings.NewReplacer(`\`, `\\`, `'`, `\'`).Replace
-	condition := fishCondition(path, command)
-	for _, child := range command.Children {
-		fmt.Fprintf(out, "complete -c redlock -f -n '%s' -a %s -d '%s'\n", condition, child.Name, escape(child.Help))
-	}
-	if values := argumentValues(command); len(values) > 0 {
-		fmt.Fprintf(out, "complete -c redlock -f -n '%s' -a '%s'\n", condition, strings.Join(values, " "))
-	}
-	for _, flag := range acceptedFlags(command) {
-		firstSentence, _, _ := strings.Cut(flag.Help, ". ")
-		requiresValue := " -r"
-		if flag.IsBool() {
-			requiresValue = ""
-		}
-		fmt.Fprintf(out, "complete -c redlock -n '%s' -l %s%s -d '%s'\n",
-			condition, flag.Name, requiresValue, escape(firstSentence))
-	}
-}
-
-// fishCondition returns a fish condition that holds when the user has typed the given command and
-// none of its subcommands.
-func fishCondition(path []string, command *kong.Node) string {
-	if len(path) == 0 {
-		return "__fish_use_subcommand"
-	}
-	const seen = "__fish_seen_subcommand_from "
-	condition := seen + strings.Join(path, "; and "+seen)
-	if names := subcommandNames(command); len(names) > 0 {
-		condition += "; and not " + seen + strings.Join(names, " ")
-	}
-	return condition
 }
 
 // subcommandNames returns the names of the commands directly below a command.
@@ -143,7 +66,7 @@ func subcommandNames(command *kong.Node) []string {
 func argumentValues(command *kong.Node) []string {
 	var values []string
 	for _, argument := range command.Positional {
-		values = append(values, strings.Fields(strings.ReplaceAll(argument.Enum, ",", " "))...)
+		values = append(values, enumValues(argument)...)
 	}
 	return values
 }
@@ -155,4 +78,34 @@ func acceptedFlags(command *kong.Node) []*kong.Flag {
 		flags = append(flags, command.DefaultCmd.Flags...)
 	}
 	return slices.DeleteFunc(flags, func(flag *kong.Flag) bool { return flag.Hidden })
+}
+
+func enumValues(value *kong.Value) []string {
+	return strings.Fields(strings.ReplaceAll(value.Enum, ",", " "))
+}
+
+// valueKind says how the value of a flag is completed. The scripts for bash and zsh use the same words.
+type valueKind string
+
+const (
+	// choiceValue is one of a fixed set of words. The set is empty for a value that cannot be completed, such as a
+	// duration.
+	choiceValue valueKind = "choice"
+	// listValue is a comma-separated list of such words.
+	listValue      valueKind = "list"
+	directoryValue valueKind = "directory"
+)
+
+// choiceList is implemented by the type of a flag that takes a list of fixed words.
+type choiceList interface{ Choices() []string }
+
+// valuesOf returns how to complete the value of a flag, and the words to choose from, separated by spaces.
+func valuesOf(flag *kong.Flag) (kind valueKind, choices string) {
+	if list, ok := flag.Target.Interface().(choiceList); ok {
+		return listValue, strings.Join(list.Choices(), " ")
+	}
+	if flag.PlaceHolder == "DIR" {
+		return directoryValue, ""
+	}
+	return choiceValue, strings.Join(enumValues(flag.Value), " ")
 }
