@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/quorumlock/redlock/chaos/history"
 	"github.com/quorumlock/redlock/chaos/report"
@@ -77,5 +78,21 @@ func TestConflictsOutsideTheGuaranteesAreShownButPass(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// The checkers ignore a long lock after a majority of the nodes has lost it, but the timeline still shows both holders.
+func TestSecondHolderOfALongLockAtRiskIsCounted(t *testing.T) {
+	outcome := handoffAfter(-100 * time.Millisecond)
+	outcome.Header.Plan += "longttl 10s\n"
+	for i := range 2 {
+		outcome.Records[i].Name = "chaos/1/longttl"
+	}
+	outcome.Records[2] = history.Record{
+		Kind: history.Fault, Call: 500 * time.Millisecond, Return: 500 * time.Millisecond, Nodes: []int{1, 2}, Text: "500ms node 1,2 flush",
+	}
+	found := runPlans(t.Context(), nil, Config{}, playerStartingWith(outcome))
+	if found.Grants != 0 || found.UnclaimedGrants != 1 {
+		t.Errorf("got %d violations and %d other double grants, want 0 and 1", found.Grants, found.UnclaimedGrants)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
@@ -144,5 +145,30 @@ func TestChaosWritesItsReportWithoutAReader(t *testing.T) {
 	_ = cmd.Wait() // The exit status is ignored, because such a short run may be inconclusive.
 	if _, err := os.Stat(filepath.Join(dir, "summary.json")); err != nil {
 		t.Errorf("redlock chaos exited with %v: %v", cmd.ProcessState, err)
+	}
+}
+
+// The suite's process contains the proxies, so held locks expire while it is suspended. In a maintenance plan on a
+// healthy machine, that would be a violation.
+func TestChaosOnASuspendedMachineIsUndecided(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
+	redlocktest.RequireServer(t)
+	dir := t.TempDir()
+	plan := filepath.Join(dir, "processes.plan")
+	const text = "tier processes\nnodes 1\nclients 3\nnames 1\nttl 2s\nmaxttl 2s\nduration 15s\nguard on\nwork maintenance\nmaxpause 2s\n"
+	require.NoError(t, os.WriteFile(plan, []byte(text), 0o644))
+	cmd := exec.Command(binary, "chaos", "replay", plan, "--report", dir)
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	process := mustStart(t, cmd)
+	waitForBusyChild(t, cmd.Process.Pid)
+
+	require.NoError(t, cmd.Process.Signal(syscall.SIGSTOP))
+	time.Sleep(5 * time.Second)
+	require.NoError(t, cmd.Process.Signal(syscall.SIGCONT))
+
+	_ = cmd.Wait() // The exit status is checked below.
+	output := process.plainStdout()
+	if cmd.ProcessState.ExitCode() != cli.ExitNoResult || !strings.Contains(output, "Undecided: this machine was overloaded or suspended") {
+		t.Errorf("redlock chaos exited with %v:\n%s", cmd.ProcessState, output)
 	}
 }
