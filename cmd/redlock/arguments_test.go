@@ -69,3 +69,23 @@ func TestArgumentsBeyondTheirLimits(t *testing.T) {
 		}
 	}
 }
+
+// The reason must not be buried behind a copy of the name.
+func TestErrorsDoNotRepeatAnOversizedName(t *testing.T) {
+	const nodes = " --nodes unix:///missing "
+	name := strings.Repeat("x", 70_000)
+	for _, line := range []string{
+		"exec" + nodes + "--name NAME true",
+		"exec" + nodes + "--name a --name NAME true",
+		"exec" + nodes + "--shared --name NAME --name y true",
+		"exec" + nodes + "--permits 2 --name NAME true",
+		"exec" + nodes + "--name NAME\x00 true",
+		"inspect" + nodes + "NAME",
+		"unlock" + nodes + "--force NAME",
+	} {
+		status, _, stderr := runInProcess(strings.Fields(strings.Replace(line, "NAME", name, 1))...)
+		if status == 0 || len(stderr) > 300 {
+			t.Errorf("%q: status %d, %d bytes of errors: %.200q", line, status, len(stderr), stderr)
+		}
+	}
+}

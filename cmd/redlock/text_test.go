@@ -61,8 +61,8 @@ func TestOperatorCommandsShowNoControlCharacters(t *testing.T) {
 		t.Errorf("the JSON of inspect decodes to %q", lock)
 	}
 	require.NoError(t, json.Unmarshal([]byte(runAndAssertPrintable("inspect", "wide")), &lock))
-	if lock.Value != "…锁锁锁" {
-		t.Errorf("the end of a value is %q", lock.Value)
+	if lock.Value != "[foreign value]" {
+		t.Errorf("a foreign value is shown as %q", lock.Value)
 	}
 
 	runAndAssertPrintable("unlock", "gpu"+controls, "--force")

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/internal/redis/address"
 )
 
@@ -104,7 +105,12 @@ func spellings(text string) []string {
 	encoder.SetEscapeHTML(false)
 	_ = encoder.Encode(text)
 	inJSON := PrintableJSON(strings.TrimSpace(encoded.String()))
-	return []string{text, Printable(text), withoutQuotes(strconv.Quote(text)), withoutQuotes(inJSON)}
+	forms := []string{text, Printable(text), withoutQuotes(strconv.Quote(text)), withoutQuotes(inJSON)}
+	// An error shows only the start of a long lock name, and the password may be in that part.
+	if quoted, isTruncated := strings.CutSuffix(errs.Quote(text), "..."); isTruncated {
+		forms = append(forms, withoutQuotes(quoted))
+	}
+	return forms
 }
 
 func withoutQuotes(quoted string) string { return quoted[1 : len(quoted)-1] }

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/locker/errs"
 )
 
 // A password is hidden however it is quoted, and wherever a page would cut or wrap it.
@@ -38,5 +39,14 @@ func TestRedactRejectedHidesAddressJoinedToFlag(t *testing.T) {
 	got := RedactRejected("unknown flag --nodesu:secret", []string{"--nodesu:secret=@h:1"})
 	if want := "unknown flag [hidden]"; got != want {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestRedactingTruncatedLockName(t *testing.T) {
+	url := "redis://u:secret@" + strings.Repeat("h", 200)
+	var out strings.Builder
+	fmt.Fprint(Redacting(&out, []string{"--name=" + url}), errs.Quote(url))
+	if want := `"[hidden]"...`; out.String() != want {
+		t.Errorf("got %q, want %q", out.String(), want)
 	}
 }

@@ -102,12 +102,12 @@ func (c *Command) tryWaitingForNodes(
 }
 
 // acquire acquires all names or none. It holds no name while it waits for another, so two commands
-// can never deadlock.
+// can never deadlock. The library names the lock in the error.
 func (c *Command) acquire(ctx context.Context, lockers *groups.Groups, extra ...redlock.LockOption) (heldLocks, error) {
 	switch {
 	case len(c.Names) == 1:
 		lock, err := c.acquireOne(ctx, lockers, c.Names[0], c.lockOptions(time.Now(), extra))
-		return heldLocks{locks: []*redlock.Lock{lock}}, wrapWithLockNames(err, c.Names...)
+		return heldLocks{locks: []*redlock.Lock{lock}}, err
 	case c.Shared:
 		return c.acquireSeveralShared(ctx, lockers, extra)
 	}
@@ -118,7 +118,7 @@ func (c *Command) acquire(ctx context.Context, lockers *groups.Groups, extra ...
 	}
 	set, err := lockAll(ctx, c.lockOptions(time.Now(), extra)...)
 	if err != nil {
-		return heldLocks{}, err // The error of a set already names the lock that is in the way.
+		return heldLocks{}, err
 	}
 	return heldLocks{locks: set.Locks(), set: set}, nil
 }
@@ -151,7 +151,7 @@ func (c *Command) acquireSeveralShared(ctx context.Context, lockers *groups.Grou
 	for {
 		lock, err := c.acquireOne(ctx, lockers, awaitedName, c.lockOptions(began, extra))
 		if err != nil {
-			return heldLocks{}, wrapWithLockNames(err, awaitedName)
+			return heldLocks{}, err
 		}
 		held := heldLocks{locks: []*redlock.Lock{lock}}
 		for _, name := range c.Names {
@@ -161,7 +161,6 @@ func (c *Command) acquireSeveralShared(ctx context.Context, lockers *groups.Grou
 			lock, err = lockers.For(name).TryRLock(ctx, name, append(extra, redlock.Meta(c.holderDescription()))...)
 			if err != nil {
 				awaitedName = name
-				err = wrapWithLockNames(err, name)
 				break
 			}
 			held.locks = append(held.locks, lock)

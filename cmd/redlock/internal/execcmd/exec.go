@@ -11,6 +11,7 @@ package execcmd
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"math"
 	"os"
 	"os/signal"
@@ -69,7 +70,8 @@ func (c *Command) acquireRunAndRelease(streams cli.Streams, received chan os.Sig
 		return c.reportStartFailure(streams, supervisor.StartFailure(err))
 	}
 	progress := newProgressMonitor(c.FleetsOf(c.Names...))
-	lockers, err := c.Open(append(c.TTLOptions(), redlock.WithObserver(progress.onEvent))...)
+	logger := slog.New(dataKeyHandler{monitor: progress})
+	lockers, err := c.Open(append(c.TTLOptions(), redlock.WithObserver(progress.onEvent), redlock.WithLogger(logger))...)
 	if err != nil {
 		return c.reportNotAcquired(streams, nil, err)
 	}
@@ -118,9 +120,11 @@ func (c *Command) acquireAndExplainWait(
 ) (held heldLocks, interruptedBy os.Signal, err error) {
 	stopExplaining := progress.startPrintingWaitReasons(c.Names, func() string { return c.describeBlocker(lockers) })
 	stopExplainingGuard := c.startExplainingGuard(lockers, progress, notices)
+	stopExplainingDataKeys := c.startExplainingDataKeys(progress, notices)
 	held, interruptedBy, err = c.acquireUnlessSignalled(lockers, received, progress)
 	stopExplaining()
 	stopExplainingGuard()
+	stopExplainingDataKeys()
 	c.warnIfGuardIsBypassed(progress, notices)
 	return held, interruptedBy, err
 }
@@ -219,6 +223,10 @@ func (c *Command) reportNotAcquired(streams cli.Streams, lockers *groups.Groups,
 		return streams.Failf(exitNoQuorum, "%v", err)
 	}
 	status := int(c.ConflictExitCode)
+	if isAboutDataKey(err.Error()) && !c.Quiet {
+		// Even "-E 0" reports this conflict, because the job would never run on any host.
+		return streams.Failf(status, "%s", withPrefixFlag(err.Error()))
+	}
 	// With "-E 0" the user expects that somebody else may hold the lock. Outside a terminal nothing is
 	// printed then, because cron mails all output.
 	silentConflict := status == cli.ExitOK && !c.Verbose && !display.IsTerminal(streams.Stderr)

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/multilock"
 	"github.com/quorumlock/redlock/redlock"
 )
@@ -40,11 +41,11 @@ func (h heldLocks) release() error {
 	if h.set != nil {
 		return wrapWithLockNames(h.releaseSet(), h.names()...)
 	}
-	var errs []error
+	var failures []error
 	for _, lock := range h.locks {
-		errs = append(errs, wrapWithLockNames(lock.Unlock(context.Background()), lock.Name()))
+		failures = append(failures, wrapWithLockNames(lock.Unlock(context.Background()), lock.Name()))
 	}
-	return errors.Join(errs...)
+	return errors.Join(failures...)
 }
 
 // releaseSet unlocks the multilock h.set. If several of its locks fail, it returns only one of the errors.
@@ -143,11 +144,11 @@ func messageWithoutRedlockPrefix(err error) string {
 	return strings.TrimPrefix(err.Error(), "redlock: ")
 }
 
-// quoteNames returns the names in quotes, separated by commas.
+// quoteNames returns the names in quotes, separated by commas. Long names are truncated.
 func quoteNames(names []string) string {
 	quoted := make([]string, len(names))
 	for i, name := range names {
-		quoted[i] = strconv.Quote(name)
+		quoted[i] = errs.Quote(name)
 	}
 	return strings.Join(quoted, ", ")
 }

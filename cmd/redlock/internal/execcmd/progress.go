@@ -34,12 +34,15 @@ type progressMonitor struct {
 	renewalAttempted chan struct{}
 	// nodeChanged receives a value when a node goes down or comes back.
 	nodeChanged chan struct{}
+	// dataKeyNotices receives a message when the library finds that a data key blocks a lock.
+	dataKeyNotices chan string
 	// fleets are those that have one of the names. The nodes of other groups do not keep anybody waiting.
 	fleets []connect.Fleet
 
 	// mu guards the fields below, and keeps startPrintingWaitReasons from sending a notice after it was stopped.
 	mu sync.Mutex
-	// waitReason is the error of the failed attempt after which the wait for the locks began.
+	// waitReason is the error of the failed attempt after which the wait for the locks began. A warning about a
+	// data key replaces it.
 	waitReason error
 	// renewalErr is the error of the last renewal, or nil if that renewal succeeded.
 	renewalErr error
@@ -59,6 +62,7 @@ func newProgressMonitor(fleets []connect.Fleet) *progressMonitor {
 		fleets:           fleets,
 		renewalAttempted: make(chan struct{}, 1),
 		nodeChanged:      make(chan struct{}, 1),
+		dataKeyNotices:   make(chan string, 1),
 		faultsByNode:     make(map[string]error),
 	}
 }
@@ -153,7 +157,8 @@ func (m *progressMonitor) startPrintingWaitReasons(names []string, describeBlock
 			if reason == "" && m.waitReason != nil {
 				reason = messageWithoutRedlockPrefix(m.waitReason)
 			}
-			if ctx.Err() == nil && reason != lastReason {
+			// A data key has its own notice; see startExplainingDataKeys.
+			if ctx.Err() == nil && reason != lastReason && !isAboutDataKey(reason) {
 				m.notify("waiting for %s: %s", quoteNames(names), reason)
 				lastReason = reason
 			}
@@ -213,7 +218,7 @@ func (c *Command) describeBlocker(lockers *groups.Groups) string {
 	switch {
 	case len(lock.Readers) > 0:
 		return "shared by " + lockview.DescribeReaders(lock.State.Readers)
-	case !lock.Held:
+	case !lock.Held, lock.Left < 0: // A key without an expiry has no holder.
 		return ""
 	}
 	return "held by " + cmp.Or(lock.Holder, "another client")

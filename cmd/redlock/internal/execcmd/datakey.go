@@ -1,0 +1,85 @@
+package execcmd
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"strings"
+
+	"github.com/quorumlock/redlock/cmd/redlock/internal/chans"
+	"github.com/quorumlock/redlock/internal/locker/errs"
+)
+
+// This file tells the user about a data key: a key without an expiry that this library did not write. It blocks the
+// lock permanently, so it is reported even to a user who has not asked for progress messages.
+
+// prefixOption is how the library's advice about a data key names the Go option and the flag.
+const prefixOption = "WithKeyPrefix (--prefix)"
+
+// isAboutDataKey reports whether a message of the library says that a data key blocks the lock.
+func isAboutDataKey(message string) bool { return strings.Contains(message, prefixOption) }
+
+// withPrefixFlag rewords the library's advice about a data key for the command line.
+func withPrefixFlag(message string) string {
+	return strings.ReplaceAll(message, prefixOption, "--prefix")
+}
+
+// dataKeyHandler is a slog.Handler that passes the library's warning about a data key to the monitor. No event can
+// replace it, because a wait may begin for another reason, such as the quarantine of new nodes.
+type dataKeyHandler struct{ monitor *progressMonitor }
+
+func (h dataKeyHandler) Enabled(_ context.Context, level slog.Level) bool {
+	return level >= slog.LevelWarn
+}
+func (h dataKeyHandler) WithAttrs([]slog.Attr) slog.Handler { return h }
+func (h dataKeyHandler) WithGroup(string) slog.Handler      { return h }
+
+func (h dataKeyHandler) Handle(_ context.Context, record slog.Record) error {
+	var name string
+	var reason error
+	for attr := range record.Attrs {
+		switch attr.Key {
+		case "name":
+			name = attr.Value.String()
+		case "error":
+			reason, _ = attr.Value.Any().(error)
+		}
+	}
+	if reason != nil && isAboutDataKey(reason.Error()) {
+		h.monitor.onDataKey(name, reason)
+	}
+	return nil
+}
+
+// onDataKey records that a data key blocks the named lock.
+func (m *progressMonitor) onDataKey(name string, reason error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.waitReason = reason
+	chans.TrySend(m.dataKeyNotices, fmt.Sprintf("waiting for %s: %s", errs.Quote(name), withPrefixFlag(reason.Error())))
+}
+
+// startExplainingDataKeys starts a goroutine that tells the user about data keys. No message is sent after stop has
+// returned, whereas the library may log at any time.
+func (c *Command) startExplainingDataKeys(progress *progressMonitor, notices chan<- string) (stop func()) {
+	if c.Quiet || c.Try { // With --try, exec exits soon and its error contains the explanation.
+		return func() {}
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		sleep(ctx, firstNoticeDelay)
+		for ctx.Err() == nil {
+			select {
+			case notice := <-progress.dataKeyNotices:
+				chans.TrySend(notices, notice)
+			case <-ctx.Done():
+			}
+		}
+	}()
+	return func() {
+		cancel()
+		<-done
+	}
+}
