@@ -93,7 +93,8 @@
 // notified or handed the lock directly. Use the context or the [Wait] option to limit the waiting time.
 //
 // By default, a new caller may acquire the lock ahead of the queue until the first waiter has been waiting for 50 ms.
-// Callers that use [Fair] are served in arrival order.
+// Callers that use [Fair] are served in arrival order. A lock that always has waiters is never free between holders, so
+// handoffs starve any client that polls for it, including services in other languages.
 //
 // If calls for a lock miss their context deadlines, the oldest waiters would have no time left for their work. Waiters
 // that have used half of the time until their deadline therefore move to the back of the queue. This does not apply to

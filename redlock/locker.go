@@ -231,6 +231,9 @@ func (l *Locker) Close() error {
 // retrying when the locks are free, the nodes reject the releases with a permanent error, or ctx is cancelled. It does
 // not wait for a minority of nodes that are down.
 //
+// Unlike http.Server.Shutdown, Shutdown does not wait for running functions. It cancels their contexts and releases
+// their locks immediately, so wait for your [Locker.Do] calls to return first.
+//
 // If any locks may remain unreleased, regardless of their TTL, Shutdown returns an [*UnreleasedError] that lists them.
 // If ctx was cancelled, the error also matches ctx.Err(). Even with a cancelled context, Shutdown performs all the work
 // of Close and takes just as long. Releases cannot be retried after Close has returned.
