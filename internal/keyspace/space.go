@@ -41,3 +41,6 @@ func ProbeName(random string) string { return readinessLockPrefix + random }
 
 // IsProbeName reports whether a name was made by [ProbeName].
 func IsProbeName(name string) bool { return strings.HasPrefix(name, readinessLockPrefix) }
+
+// IsProbeKey is [IsProbeName] for a key whose prefix is not known.
+func IsProbeKey(key string) bool { return strings.Contains(key, readinessLockPrefix) }

@@ -26,6 +26,9 @@ func IsSessionFault(err error) bool {
 // IsBusy reports whether a server has refused a command because a script is running for too long.
 func IsBusy(err error) bool { return err != nil && strings.HasPrefix(err.Error(), "BUSY") }
 
+// IsPermissionDenied reports whether the server's ACL has denied access to a key, or a command that every client needs.
+func IsPermissionDenied(err error) bool { return lookUpServerError(err).advice == permissionsAdvice }
+
 // MayConcernOneKey reports whether a single key can make a command with several keys fail with err.
 func MayConcernOneKey(err error) bool { return lookUpServerError(err).scope == scopeKey }
 

@@ -95,6 +95,18 @@ func WatchOf(req *Request) Watch {
 	return Watch{ExpectEpoch: req.Other != ""}
 }
 
+// CheckWrite is a request that changes nothing, but fails if the server would reject an acquisition with an error.
+// The vote is Granted if the node votes.
+type CheckWrite struct {
+	// Key is the key of a lock, which may be held.
+	Key string
+}
+
+// Request converts the CheckWrite to the generic Request that is sent to a node.
+func (c CheckWrite) Request() Request {
+	return Request{Op: OpCheckWrite, Key: c.Key}
+}
+
 // Admit is a request that starts the quarantine of a node that has lost its data or evicted keys; see
 // [EpochStatus].
 type Admit struct {

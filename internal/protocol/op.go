@@ -61,6 +61,10 @@ const (
 
 	OpCopyPlaceholders
 
+	// The transport sends this by itself, and only after the server has answered a lock request with an error.
+
+	OpCheckWrite
+
 	// OpCount is the number of operations.
 	OpCount = int(iota)
 )
@@ -100,6 +104,7 @@ var opNames = [OpCount]string{
 	OpFindTombstone:      "look for a tombstone",
 	OpReadEvictionCount:  "read of the eviction counter",
 	OpReadReplication:    "read of the replicas",
+	OpCheckWrite:         "write check",
 }
 
 // String returns the operation's name as it appears in error messages.

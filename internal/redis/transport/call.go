@@ -89,6 +89,19 @@ func (c *call) maySetKey() bool { return protocol.MaySetKey(c.req) }
 // takesOrExtends reports whether the request asks for a lock, or for more time for one.
 func (c *call) takesOrExtends() bool { return c.maySetKey() || protocol.IsExtension(c.req.Op) }
 
+// isForLock reports whether the request serves to acquire or renew a lock, or to wait for one.
+func (c *call) isForLock() bool {
+	return c.takesOrExtends() || c.req.Op == protocol.OpPoll || c.req.Op == protocol.OpSlots
+}
+
+// firstKeyOf returns the key of a request, or that of its first entry. It returns "" if the request has no key.
+func firstKeyOf(req *protocol.Request) string {
+	if len(req.All) > 0 {
+		return req.All[0].Key
+	}
+	return req.Key
+}
+
 // outcomeDecidedByOtherNodes reports whether the other nodes have decided the outcome, so that nobody needs
 // the reply to this call.
 func (c *call) outcomeDecidedByOtherNodes() bool {

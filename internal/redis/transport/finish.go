@@ -88,6 +88,7 @@ func (w *worker) finishIfPlainGrantLocked(c *call, result wire.Result) bool {
 	switch {
 	case c.req.Op == protocol.OpAcquire && c.req.TTL <= n.MaxTTL():
 		n.ledger.Untrack(&c.record, c.req)
+		n.writeChecks.recordVote(c.req.Key)
 	case c.req.Op == protocol.OpRelease && !n.ledger.Tracks(c.req.Value) && !n.failoverMayUndoLocked(c.req):
 	default:
 		return false
@@ -106,6 +107,9 @@ func (w *worker) handleResultLocked(c *call, result wire.Result, now time.Time) 
 		// this round under another node's address, so the vote is discarded (R8).
 		reply = protocol.Reply{Vote: quorum.Unknown, Sent: true, Err: errServerChanged}
 	}
+	if reply.Vote == quorum.Granted && n.writeChecks.deniesTestLock(c.req) {
+		reply = n.writeChecks.failure
+	}
 	n.status.RecordReply(c.req, &reply, now)
 	entries := protocol.ExtendManyReplyOf(&reply).Entries
 	for i := range entries {
@@ -116,6 +120,7 @@ func (w *worker) handleResultLocked(c *call, result wire.Result, now time.Time) 
 		}
 	}
 	n.server.LearnLocked(c.req, &reply, result, now)
+	n.followWriteChecksLocked(c, &reply, now)
 	n.ledger.Untrack(&c.record, c.req)
 	if protocol.IsRelease(c.req.Op) {
 		outcome := n.ledger.Answered(c.asAttempt(), &reply, n.facts.IsPermanent(&reply), now)

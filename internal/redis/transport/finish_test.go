@@ -26,7 +26,7 @@ func TestFastPathTakesOnlyPlainGrants(t *testing.T) {
 		"answered already":   {request: "release k mine", change: func(_ *worker, c *call) { c.handler = nil }},
 		"repeated":           {request: "acquire k mine", change: func(_ *worker, c *call) { c.repeated = true }},
 		"server changed":     {request: "acquire k mine", change: func(w *worker, c *call) { w.serverIdentifiedAt = c.queuedAt.Add(time.Second) }},
-		"node has abstained": {request: "acquire k mine", change: func(w *worker, _ *call) { w.node.status.RecordCheck(nodeerror.ErrQuarantine) }},
+		"node has abstained": {request: "acquire k mine", change: func(w *worker, _ *call) { w.node.status.RecordCheck(nodeerror.ErrQuarantine, time.Now()) }},
 		"node never worked":  {request: "acquire k mine", neverWorked: true},
 		"release is pending": {request: "release k mine", change: func(w *worker, c *call) { w.node.ledger.Failed(c.asAttempt(), time.Now()) }},
 		"acquire is unconfirmed": {request: "release k mine", change: func(w *worker, _ *call) {

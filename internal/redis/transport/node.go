@@ -103,6 +103,7 @@ type Node struct {
 	trims       trimSchedule
 	breaker     health.Breaker
 	status      health.StatusReporter
+	writeChecks writeChecks
 
 	// probeTimer starts the next probe while the circuit is open.
 	probeTimer *time.Timer
@@ -137,6 +138,7 @@ func New(client driver.Client, options Options) *Node {
 	n.deadlines.alarm.ring = n.handleTimeout
 	n.paceAlarm.ring = n.handlePaceTimer
 	n.releaseAlarm.ring = n.handleReleaseTimer
+	n.writeChecks.alarm.ring = n.handleWriteCheckTimer
 	n.windowChanged.L = &n.mu
 	n.socketWrite.progress.L = &n.mu
 	n.patientCtx = driver.Patient(n.ctx)
@@ -225,7 +227,10 @@ func (n *Node) Close() {
 	}
 	n.reportAbandonedLocked(reason, n.ledger.AbandonAll(time.Now())...)
 	n.signalWriteProgressLocked()
-	timers := []*time.Timer{n.deadlines.alarm.timer, n.paceAlarm.timer, n.releaseAlarm.timer, n.probeTimer, n.monitorTimer, n.trims.timer}
+	timers := []*time.Timer{
+		n.deadlines.alarm.timer, n.paceAlarm.timer, n.releaseAlarm.timer, n.writeChecks.alarm.timer,
+		n.probeTimer, n.monitorTimer, n.trims.timer,
+	}
 	for _, timer := range timers {
 		if timer != nil {
 			timer.Stop()

@@ -92,10 +92,7 @@ func (r *Router) mayHaveShards() bool { return r.shardMap != nil || r.lanesEndAt
 
 // reserveShard returns the shard for a request, or nil for the embedded Node. The caller must decrement its senders.
 func (r *Router) reserveShard(req *protocol.Request) *shard {
-	key := req.Key
-	if len(req.All) > 0 {
-		key = req.All[0].Key
-	}
+	key := firstKeyOf(req)
 	addr := ""
 	if key != "" && r.shardMap != nil {
 		addr = r.shardMap.AddrOf(key)

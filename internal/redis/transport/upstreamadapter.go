@@ -14,10 +14,13 @@ func (a upstreamAdapter) Send(req protocol.Request, onReply func(protocol.Reply)
 	a.node.Send(req, onReply)
 }
 
-func (a upstreamAdapter) SubmitLocked(req protocol.Request)  { a.node.submitInternalLocked(req) }
-func (a upstreamAdapter) RecordCheckLocked(abstention error) { a.node.status.RecordCheck(abstention) }
-func (a upstreamAdapter) AfterUnlockLocked(callback func())  { a.node.callbacks.add(callback) }
-func (a upstreamAdapter) UnlockAndRunCallbacks()             { a.node.unlockAndRunCallbacks() }
+func (a upstreamAdapter) SubmitLocked(req protocol.Request) { a.node.submitInternalLocked(req) }
+func (a upstreamAdapter) AfterUnlockLocked(callback func()) { a.node.callbacks.add(callback) }
+func (a upstreamAdapter) UnlockAndRunCallbacks()            { a.node.unlockAndRunCallbacks() }
+
+func (a upstreamAdapter) RecordCheckLocked(abstention error) {
+	a.node.status.RecordCheck(abstention, time.Now())
+}
 
 func (a upstreamAdapter) ConnLocked() *upstream.Conn {
 	if win := a.node.window; win.conn != nil && !win.mustReconnect {

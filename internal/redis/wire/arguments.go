@@ -32,6 +32,12 @@ func acquireArgumentsPerLock(c *argumentCodec, req *protocol.Request) {
 	}
 }
 
+func checkWriteArguments(c *argumentCodec, _ *protocol.Request) {
+	c.fencingFlagArgument()
+	c.restartGuardArguments()
+	c.evictionStateArgument()
+}
+
 func releaseArgumentsPerLock(c *argumentCodec, req *protocol.Request) {
 	release := protocol.ReleaseOf(req)
 	c.preparedValue(&release.Value)

@@ -191,6 +191,12 @@ var operations = [protocol.OpCount]operation{
 		arguments:   watchArguments,
 		parseResult: parseEpochStatus,
 	},
+	protocol.OpCheckWrite: {
+		script:      newScript(guardLua, include("checkwrite")),
+		keys:        []keyKind{lockKeys, guardKeys},
+		arguments:   checkWriteArguments,
+		parseResult: parseYesOrNo,
+	},
 	protocol.OpAdmit: {
 		script:      newScript(voteLua, placeholdersLua, include("recordevictions", "identify", "headstart", "status", "floor", "admit")),
 		keys:        []keyKind{epochKey, identityKey, countersKey},

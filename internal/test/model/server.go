@@ -194,6 +194,8 @@ func (s *Server) Answer(rules *node.Rules, req *node.Request) any {
 		return s.copyPlaceholders(protocol.CopyPlaceholdersOf(req))
 	case protocol.OpFindTombstone:
 		return s.findTombstone(protocol.FindTombstoneOf(req))
+	case protocol.OpCheckWrite:
+		return s.checkWrite(rules)
 	case protocol.OpAdmit:
 		return s.admit(rules, protocol.AdmitOf(req))
 	}

@@ -17,11 +17,15 @@ import (
 // return. An earlier answer proves little, because a read-only server answers everything but writes.
 const quietTimeToRecover = time.Second
 
+// transitionLimit is how long a node may abstain without a report for a reason that normally ends by itself, such as the
+// catch-up after a quarantine.
+const transitionLimit = 5 * time.Second
+
 // StatusReporter decides when the user is told that a node has stopped voting, why, and that it votes again. Thousands
 // of requests may meet one fault, so it passes on only the changes.
 //
-// A node is down while its circuit is open, and while its replies have session faults. A node that is up may
-// still abstain, because it is in quarantine or evicts keys.
+// A node is down while its circuit is open, while its replies have session faults, and while its write checks fail. A
+// node that is up may still abstain, for example because it is in quarantine or evicts keys.
 type StatusReporter struct {
 	// Report is called with the reason when the node stops voting, and with nil when it votes again.
 	Report func(error)
@@ -33,8 +37,12 @@ type StatusReporter struct {
 	downCauses []string
 	// sessionFaultAt is when a reply last had a session fault.
 	sessionFaultAt time.Time
+	// rejectsWrites is true if the latest write check has failed.
+	rejectsWrites bool
 	// abstention is the reported reason why the node does not vote although it is up, or nil.
 	abstention error
+	// abstainsSince is when the periodic checks began to find that the node does not vote. It is zero while it votes.
+	abstainsSince time.Time
 }
 
 // RecordDown records why the node is down. The first cause is always reported. A later one is reported once, and
@@ -51,11 +59,23 @@ func (r *StatusReporter) RecordDown(cause error) {
 	}
 }
 
-// recordUp records that the node is up. abstention is the reason why it does not vote, or nil.
+// recordUp records that the node is up, unless it rejects writes. abstention is the reason why it does not vote, or nil.
 func (r *StatusReporter) recordUp(abstention error) {
-	r.downCauses = nil
 	r.abstention = abstention
+	if r.rejectsWrites {
+		return
+	}
+	r.downCauses = nil
 	r.Report(abstention)
+}
+
+// RecordWriteCheck records the error of a write check, or nil. After a check that has passed, the node is up as soon as
+// it has answered that batch.
+func (r *StatusReporter) RecordWriteCheck(err error) {
+	r.rejectsWrites = err != nil && abstentionOf(err) == nil // RecordReply reports an abstention.
+	if r.rejectsWrites {
+		r.RecordDown(err)
+	}
 }
 
 // RecordSessionFault records that the node is down with an error that reconnecting may resolve.
@@ -85,8 +105,16 @@ func (r *StatusReporter) RecordReply(req *protocol.Request, reply *protocol.Repl
 // RecordCheck records the result of a periodic check. abstention is the reason why the node does not vote, or nil.
 //
 // A node that is down stays so: a server that refuses all writes passes the check.
-func (r *StatusReporter) RecordCheck(abstention error) {
+func (r *StatusReporter) RecordCheck(abstention error, now time.Time) {
 	reason := abstentionOf(abstention)
+	switch {
+	case abstention == nil:
+		r.abstainsSince = time.Time{}
+	case r.abstainsSince.IsZero():
+		r.abstainsSince = now
+	case now.Sub(r.abstainsSince) >= transitionLimit:
+		reason = reasonAfterDown(abstention)
+	}
 	switch {
 	case r.isDown():
 		r.abstention = reasonAfterDown(abstention)
@@ -119,7 +147,7 @@ func abstentionOf(err error) error {
 	switch {
 	case err == nodeerror.ErrNoValidEpoch:
 		return nodeerror.ErrDataLost
-	case errors.Is(err, nodeerror.ErrQuarantine), err == nodeerror.ErrEvictsUnguarded:
+	case errors.Is(err, nodeerror.ErrQuarantine), errors.Is(err, nodeerror.ErrLayout), err == nodeerror.ErrEvictsUnguarded:
 		return err
 	}
 	return nil
@@ -140,7 +168,7 @@ func provesVoting(req *protocol.Request, vote quorum.Vote) bool {
 	switch req.Op {
 	case protocol.OpAcquire, protocol.OpAcquireAll, protocol.OpResume, protocol.OpPoll:
 		return vote != quorum.Unknown
-	case protocol.OpMark:
+	case protocol.OpMark, protocol.OpCheckWrite:
 		return vote == quorum.Granted
 	case protocol.OpSettle:
 		// A probe is granted while the copy of the long locks is still to come, and that may fail.

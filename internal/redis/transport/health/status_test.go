@@ -37,7 +37,7 @@ func TestProbeBeforeACopyDoesNotEndTheQuarantine(t *testing.T) {
 	var reports []error
 	r := StatusReporter{Report: func(err error) { reports = append(reports, err) }}
 	granted := protocol.Reply{Vote: quorum.Granted}
-	r.RecordCheck(nodeerror.ErrNoValidEpoch)
+	r.RecordCheck(nodeerror.ErrNoValidEpoch, time.Now())
 
 	probe := protocol.Settle{LongLockTTL: time.Hour, LongLockStep: protocol.ProbeBeforeCopy}.Request()
 	r.RecordReply(&probe, &granted, time.Now())
@@ -60,14 +60,18 @@ func statusEvents(r *StatusReporter) map[string]func() {
 	return map[string]func(){
 		"cluster":              func() { r.ManyServers = true },
 		"1s":                   func() { now = now.Add(quietTimeToRecover) },
+		"5s":                   func() { now = now.Add(transitionLimit) },
+		"write-check":          func() { r.RecordWriteCheck(nil) },
+		"write-check-full":     func() { r.RecordWriteCheck(errors.New("OOM command not allowed")) },
+		"check-layout":         func() { r.RecordCheck(nodeerror.ErrLayout, now) },
 		"batch":                func() { r.RecordAnsweredBatch(now) },
 		"unreachable":          func() { r.RecordDown(io.EOF) },
 		"timeout":              func() { r.RecordDown(nodeerror.ErrTimeout) },
 		"reconnect":            func() { r.RecordReconnect(nil) },
 		"reconnect-behind":     func() { r.RecordReconnect(nodeerror.ErrCatchingUp) },
-		"check":                func() { r.RecordCheck(nil) },
-		"check-behind":         func() { r.RecordCheck(nodeerror.ErrCatchingUp) },
-		"check-quarantine":     func() { r.RecordCheck(nodeerror.ErrDataLost) },
+		"check":                func() { r.RecordCheck(nil, now) },
+		"check-behind":         func() { r.RecordCheck(nodeerror.ErrCatchingUp, now) },
+		"check-quarantine":     func() { r.RecordCheck(nodeerror.ErrDataLost, now) },
 		"acquire":              reply(protocol.OpAcquire, quorum.Refused, nil),
 		"acquire-replica":      reply(protocol.OpAcquire, quorum.Unknown, nodeerror.ErrReplica),
 		"acquire-quarantine":   reply(protocol.OpAcquire, quorum.Unknown, nodeerror.ErrDataLost),
@@ -100,6 +104,13 @@ func TestOnlyChangesOfTheStatusAreReported(t *testing.T) {
 		"check-quarantine acquire-replica check 1s batch":          "quarantine replica votes",
 		"cluster acquire-replica acquire":                          "replica",
 		"cluster acquire-replica acquire 1s batch":                 "replica votes",
+		"check-layout check-layout check":                          "down votes",
+		"check-behind 1s check-behind check 5s check-behind":       "",
+		"check-behind 5s check-behind check-behind check":          "quarantine votes",
+		"write-check batch":                                        "",
+		"write-check-full write-check-full write-check batch":      "down votes",
+		"write-check-full acquire check 1s batch reconnect":        "down",
+		"write-check-full check-quarantine write-check batch":      "down quarantine",
 		"cluster acquire-evicts acquire":                           "down votes",
 	} {
 		var reports []string
