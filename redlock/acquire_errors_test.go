@@ -244,7 +244,8 @@ func TestFallbackRecipeTellsAnotherKeyTypeFromAnOutage(t *testing.T) {
 		errOf(locker.TryRLock(background, key)),
 		errOf(multilock.New(locker, "free", key).Lock(background)),
 	} {
-		if !errors.Is(err, redlock.ErrWrongType) || !errors.Is(err, redlock.ErrNoQuorum) || errors.Is(err, redlock.ErrHeld) {
+		matchesBoth := errors.Is(err, redlock.ErrWrongType) && errors.Is(err, redlock.ErrNoQuorum)
+		if !matchesBoth || errors.Is(err, redlock.ErrHeld) {
 			t.Errorf("got %v, want ErrWrongType and ErrNoQuorum", err)
 		}
 	}

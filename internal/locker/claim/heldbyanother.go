@@ -26,8 +26,8 @@ const maxDataKeyWarnings = 100
 // noExpiry is the result of PTTL for a key that never expires.
 const noExpiry = -time.Millisecond
 
-var errDataKey = errors.New("the key has no expiry and was not written by this library, so it may be application data: " +
-	"choose another lock name, or use WithKeyPrefix (--prefix) on all clients")
+var errDataKey = errors.New("the key has no expiry and was not written by this library, " +
+	"so it may be application data: choose another lock name, or use WithKeyPrefix (--prefix) on all clients")
 
 // errPlainHeld is shared to save an allocation in the usual failure of TryLock.
 var errPlainHeld = errs.Detail(errs.ErrHeld)
