@@ -74,11 +74,14 @@ const (
 	// NodeDown is emitted when a node is unreachable or cannot vote, and the Locker continues without it. Err contains
 	// the cause. The event is repeated if the Locker finds a different problem on the node that requires operator
 	// action.
+	//
+	// A node that rejects writes, for example with OOM, MISCONF, NOREPLICAS or NOPERM, is reported after it has rejected a
+	// lock request. It still receives all requests, including renewals and releases.
 	NodeDown EventKind = event.NodeDown
 	// NodeQuarantined is emitted when a node is reachable but is not voting, either because it may have lost locks or
 	// because one of its replicas has disconnected and may have been promoted by Sentinel. Err contains the reason and,
-	// if known, the duration. The event is emitted when the quarantine first causes a request to be refused, or when
-	// the node reconnects after being down.
+	// if known, the duration. The event is emitted when the quarantine first causes a request to be refused, when the
+	// node reconnects after being down, or when its catch-up after a quarantine has been blocked for five seconds.
 	NodeQuarantined EventKind = event.NodeQuarantined
 	// NodeMayEvict is emitted when a node has an eviction policy, which means that it will stop voting when its memory
 	// is full. Err identifies the policy and suggests a remedy. The event is emitted when the Locker first connects and
@@ -99,7 +102,7 @@ const (
 	// Err is an [*UnreleasedError] listing the lock names. Abandoned releases are collected for up to one second and
 	// reported in a single event.
 	ReleaseAbandoned EventKind = event.ReleaseAbandoned
-	// NodeUp is emitted when a node becomes reachable again and is not quarantined, or when its quarantine ends.
+	// NodeUp is emitted when a node that was down or quarantined can vote again, even if the application is idle.
 	NodeUp EventKind = event.NodeUp
 	// NodeSettled is emitted when a node has caught up after its quarantine, meaning that this Locker has set its token
 	// floor: a number that the node's future fencing tokens must exceed. Token is the floor. Err is set if too few

@@ -98,10 +98,14 @@ func (l *Locker) SetMaxTTL(ctx context.Context, d time.Duration) (changed bool, 
 // /readyz. Like [Locker.TryLock], it can return [ErrNoQuorum] with a [NodeError] for each failed node, [ErrConfig],
 // [ErrClosed], or an error matching ctx.Err().
 //
-// Ready acquires and releases a test lock, so it detects any condition that prevents locking, such as a missing ACL
-// permission, a node that is out of memory, or a quarantine. The test lock has a random name that starts with
+// Ready acquires and releases a test lock, so it detects the conditions that prevent an acquisition, such as a missing
+// ACL permission, a node that is out of memory, or a quarantine. The test lock has a random name that starts with
 // "redlock:ready:" (after the key prefix), and the Redis user must have access to these keys. Ready does not queue
 // behind other calls or emit lock events.
+//
+// Without [WithKeyPrefix], Ready cannot know which keys the application uses. If the ACL denies those keys, Ready fails
+// only after a lock request has been denied. It then fails until the ACL permits that lock, or another one is granted.
+// One forbidden name does not affect Ready in an application whose other locks work.
 //
 // Like any other lock request, Ready starts the quarantine of new nodes, so if you use [Locker.Bootstrap], call it
 // before Ready.
