@@ -156,7 +156,7 @@ func TestWhichKeysCountAsData(t *testing.T) {
 		"empty string":                {value: "", warnings: 1},
 		"as long as a lock value":     {value: `"123e4567-e89b-12d3-a456-426614174000"`, warnings: 1},
 		"lock of another library":     {value: "token", ttl: time.Minute},
-		"own lock without an expiry":  {value: strings.Repeat("v", 38) + ":host"},
+		"in the format of a lock":     {value: strings.Repeat("v", 38) + ":host", warnings: 1},
 		"minority":                    {value: "data", nodes: []int{0}},
 		"minority and a node is down": {value: "data", nodes: []int{0}, down: []int{1}, warnings: 1},
 	}

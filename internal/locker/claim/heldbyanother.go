@@ -10,14 +10,13 @@ import (
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/locker/broadcast"
 	"github.com/quorumlock/redlock/internal/locker/errs"
-	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// This file explains why a lock is unavailable. One cause is a data key: a key that this library has not written and
-// that never expires. It usually means that the application has used the key of its data as a lock name. Its value
-// must not appear in errors or in the log.
+// This file explains why a lock is unavailable. One cause is a data key: a key that never expires. This library sets an
+// expiry on every lock, so such a key usually means that the application has used the key of its data as a lock name.
+// Its value must not appear in errors or in the log.
 
 // maxDataKeyWarnings limits the log and the memory, because an application may make the same mistake for each of its
 // records.
@@ -26,7 +25,8 @@ const maxDataKeyWarnings = 100
 // noExpiry is the result of PTTL for a key that never expires.
 const noExpiry = -time.Millisecond
 
-var errDataKey = errors.New("the key has no expiry and was not written by this library, " +
+// ErrDataKey is the reason that an ErrHeld and the log give for a data key.
+var ErrDataKey = errors.New("the key has no expiry and was not written by this library, " +
 	"so it may be application data: choose another lock name, or use WithKeyPrefix (--prefix) on all clients")
 
 // errPlainHeld is shared to save an allocation in the usual failure of TryLock.
@@ -37,7 +37,7 @@ var errPlainHeld = errs.Detail(errs.ErrHeld)
 func (r *Registry) HeldError(t broadcast.Tally) error {
 	reasons := t.NodeErrors()
 	if blockingDataKey(t) != nil {
-		reasons = slices.Insert(reasons, 0, errDataKey)
+		reasons = slices.Insert(reasons, 0, ErrDataKey)
 	}
 	err := errPlainHeld
 	if len(reasons) > 0 {
@@ -70,11 +70,11 @@ func ShowsDataKey(reply *node.Reply) bool {
 		// The value may be the empty string. A poll reports no expiry for a free lock too.
 		return reply.Left == noExpiry && len(reply.Free) == 0
 	}
-	return reply.Left < 0 && !HasValueFormat(reply.Holder) && !protocol.IsMarker(reply.Holder)
+	return reply.Left < 0
 }
 
-// blockingDataKey returns a reply that shows a data key, if the nodes that have neither such a key nor an error are no
-// majority. Otherwise it returns nil, because the lock can still be acquired when its holder releases it.
+// blockingDataKey returns a reply that shows a data key. It returns nil if a majority of the nodes is usable, because
+// the lock can then be acquired once its holder releases it. A node is usable if it has no data key and no error.
 func blockingDataKey(t broadcast.Tally) *node.Reply {
 	var found *node.Reply
 	usableNodes := 0
@@ -103,7 +103,7 @@ func (r *Registry) WarnOfDataKey(t broadcast.Tally, key string) {
 	}
 	if isNew := r.warnedDataKeys.add(key); isNew {
 		name := r.group.Settings.Keys.Name(key)
-		r.group.Settings.Events.Logger.Warn("redlock: lock is blocked", "name", name, "error", errDataKey)
+		r.group.Settings.Events.Logger.Warn("redlock: lock is blocked", "name", name, "error", ErrDataKey)
 	}
 }
 

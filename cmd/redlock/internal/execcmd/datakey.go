@@ -2,30 +2,20 @@ package execcmd
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
-	"strings"
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/chans"
+	"github.com/quorumlock/redlock/internal/locker/claim"
 	"github.com/quorumlock/redlock/internal/locker/errs"
 )
 
 // This file tells the user about a data key: a key without an expiry that this library did not write. It blocks the
 // lock permanently, so it is reported even to a user who has not asked for progress messages.
 
-// prefixOption is how the library's advice about a data key names the Go option and the flag.
-const prefixOption = "WithKeyPrefix (--prefix)"
-
-// isAboutDataKey reports whether a message of the library says that a data key blocks the lock.
-func isAboutDataKey(message string) bool { return strings.Contains(message, prefixOption) }
-
-// withPrefixFlag rewords the library's advice about a data key for the command line.
-func withPrefixFlag(message string) string {
-	return strings.ReplaceAll(message, prefixOption, "--prefix")
-}
-
-// dataKeyHandler is a slog.Handler that passes the library's warning about a data key to the monitor. No event can
-// replace it, because a wait may begin for another reason, such as the quarantine of new nodes.
+// dataKeyHandler is a slog.Handler that passes the library's warning about a data key to the monitor. The
+// WaitStarted event is not enough: it reports only the first reason for a wait, which on new nodes is their quarantine.
 type dataKeyHandler struct{ monitor *progressMonitor }
 
 func (h dataKeyHandler) Enabled(_ context.Context, level slog.Level) bool {
@@ -45,18 +35,18 @@ func (h dataKeyHandler) Handle(_ context.Context, record slog.Record) error {
 			reason, _ = attr.Value.Any().(error)
 		}
 	}
-	if reason != nil && isAboutDataKey(reason.Error()) {
-		h.monitor.onDataKey(name, reason)
+	if errors.Is(reason, claim.ErrDataKey) {
+		h.monitor.onDataKey(name)
 	}
 	return nil
 }
 
 // onDataKey records that a data key blocks the named lock.
-func (m *progressMonitor) onDataKey(name string, reason error) {
+func (m *progressMonitor) onDataKey(name string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.waitReason = reason
-	chans.TrySend(m.dataKeyNotices, fmt.Sprintf("waiting for %s: %s", errs.Quote(name), withPrefixFlag(reason.Error())))
+	m.waitReason = claim.ErrDataKey
+	chans.TrySend(m.dataKeyNotices, fmt.Sprintf("waiting for %s: %v", errs.Quote(name), claim.ErrDataKey))
 }
 
 // startExplainingDataKeys starts a goroutine that tells the user about data keys. No message is sent after stop has

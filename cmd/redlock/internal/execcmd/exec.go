@@ -26,6 +26,7 @@ import (
 	"github.com/quorumlock/redlock/cmd/redlock/internal/signals"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/supervisor"
 	"github.com/quorumlock/redlock/groups"
+	"github.com/quorumlock/redlock/internal/locker/claim"
 	"github.com/quorumlock/redlock/internal/redis/address"
 	"github.com/quorumlock/redlock/redlock"
 )
@@ -223,9 +224,9 @@ func (c *Command) reportNotAcquired(streams cli.Streams, lockers *groups.Groups,
 		return streams.Failf(exitNoQuorum, "%v", err)
 	}
 	status := int(c.ConflictExitCode)
-	if isAboutDataKey(err.Error()) && !c.Quiet {
+	if errors.Is(err, claim.ErrDataKey) && !c.Quiet {
 		// Even "-E 0" reports this conflict, because the job would never run on any host.
-		return streams.Failf(status, "%s", withPrefixFlag(err.Error()))
+		return streams.Failf(status, "%v", err)
 	}
 	// With "-E 0" the user expects that somebody else may hold the lock. Outside a terminal nothing is
 	// printed then, because cron mails all output.

@@ -14,6 +14,7 @@ import (
 	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/lockview"
 	"github.com/quorumlock/redlock/groups"
+	"github.com/quorumlock/redlock/internal/locker/claim"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 	"github.com/quorumlock/redlock/redlock"
@@ -154,11 +155,12 @@ func (m *progressMonitor) startPrintingWaitReasons(names []string, describeBlock
 			reason := describeBlocker()
 			m.mu.Lock()
 			reason = cmp.Or(m.describeOutageLocked(), reason)
+			// A data key has its own notice; see startExplainingDataKeys.
+			hasOwnNotice := reason == "" && errors.Is(m.waitReason, claim.ErrDataKey)
 			if reason == "" && m.waitReason != nil {
 				reason = messageWithoutRedlockPrefix(m.waitReason)
 			}
-			// A data key has its own notice; see startExplainingDataKeys.
-			if ctx.Err() == nil && reason != lastReason && !isAboutDataKey(reason) {
+			if ctx.Err() == nil && reason != lastReason && !hasOwnNotice {
 				m.notify("waiting for %s: %s", quoteNames(names), reason)
 				lastReason = reason
 			}

@@ -15,13 +15,13 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// CheckPrefixAdvice is for a user who may have addressed another key than the lock's.
-const CheckPrefixAdvice = "if your application uses a key prefix, pass it with --prefix"
+// checkPrefixAdvice is for a user who may have omitted --prefix, and so has named the wrong key.
+const checkPrefixAdvice = "if your application uses a key prefix, pass it with --prefix"
 
 const (
 	wrongTypeAdvice = "the key has another Redis type, so it is application data or a lock of another library, " +
-		"such as Symfony or Redisson; " + CheckPrefixAdvice
-	deniedKeyAdvice = "the ACL user may not access a key: check that --prefix and --namespace match the key patterns in its ACL"
+		"such as Symfony or Redisson; " + checkPrefixAdvice
+	deniedKeyAdvice = "the ACL denies access to a key: check that --prefix and --namespace match the key patterns of the ACL user"
 )
 
 var (
@@ -66,15 +66,16 @@ func (f Failures) advice() string {
 	return ""
 }
 
-// printNote adds the advice to a page, if there is any. A terminal cuts off the errors in a table.
+// printNote adds the advice to a page, if there is any. The library's advice is not enough, because a terminal
+// truncates the errors in a table.
 func (f Failures) printNote(page *display.Page) {
 	if advice := f.advice(); advice != "" {
 		page.Note(advice)
 	}
 }
 
-// PrintAdvice prints the advice on a line of its own, if there is any. It would be overlooked after the long errors
-// of the nodes.
+// PrintAdvice prints the advice on a line of its own, if there is any. At the end of the long errors of the nodes,
+// it would be overlooked.
 func (f Failures) PrintAdvice(stderr io.Writer) {
 	if advice := f.advice(); advice != "" {
 		fmt.Fprintln(stderr, "redlock: "+advice)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
@@ -99,13 +100,15 @@ func (in Inspector) newLock(state redlock.State, counts []tokenAndWaiterCounts) 
 		Name:     state.Name,
 		Held:     state.Held,
 		Holder:   state.Meta,
-		Value:    values.format(state.Value, state.Left),
 		Left:     lifetimeInMillis(state.Left),
 		Majority: quorum.Majority(len(state.Nodes)),
 		Nodes:    []LockOnNode{},
 		State:    state,
 
 		HasForeignValue: hasForeignValue(state),
+	}
+	if state.Held && len(state.Readers) == 0 {
+		lock.Value = values.format(state.Value, state.Left)
 	}
 	for _, value := range state.Readers {
 		lock.Readers = append(lock.Readers, values.format(value, state.Left))
@@ -150,12 +153,9 @@ func (l *Lock) isHeldOn(reply redlock.NodeState) bool {
 // HasForeignReaders reports whether readers of another namespace share the lock. Their values are not known here.
 func (l *Lock) HasForeignReaders() bool { return protocol.IsReadersMarker(l.State.Value) }
 
-// IsHeldByForeignValue reports whether a majority of the nodes has a value that this library did not write.
-func (l *Lock) IsHeldByForeignValue() bool { return isForeign(l.State.Value, l.State.Left) }
-
 // foreignValueNote follows a table with a value that this library did not write.
 const foreignValueNote = "a foreign value is application data or a lock of another library, " +
-	"and only redlock inspect --values shows it; " + CheckPrefixAdvice
+	"and only redlock inspect --values shows it; " + checkPrefixAdvice
 
 // Print prints a headline, a table with a row for each node, and how far the nodes agree.
 func (l *Lock) Print(page *display.Page) {
@@ -195,7 +195,7 @@ func (l *Lock) nodeRow(i int) []any {
 	switch {
 	case onNode.Error != "":
 		return append(row, display.Red.Sprintf("%s", onNode.Error))
-	case onNode.Value == "":
+	case onNode.Value == "" && onNode.Left == 0:
 		return append(row, style.Sprintf("none"), "", display.Dim.Sprintf("%s", token))
 	case protocol.IsReadersMarker(onNode.Value):
 		return append(row, style.Sprintf("shared lock"), TimeLeft(onNode.Left), token)
@@ -214,8 +214,10 @@ func (l *Lock) headline() string {
 		return "is shared by " + DescribeReaders(l.State.Readers) + howLong
 	case l.HasForeignReaders():
 		return "is held by readers in another namespace" + howLong
-	case l.IsHeldByForeignValue():
+	case l.Held && isForeign(l.State.Value, l.State.Left):
 		return "is blocked by a foreign value" + howLong
+	case strings.HasPrefix(l.State.Value, protocol.BarrierMarker):
+		return "is blocked because several long locks were restored to the same key" + howLong
 	case l.Held && l.Holder != "":
 		return "is held by " + l.Holder + howLong
 	case l.Held:
@@ -251,7 +253,7 @@ func (l *Lock) describeAgreement() string {
 		"the nodes store %d different values: some are stale or belong to acquisitions in progress", l.DistinctValues)
 	clauses.AddIf(l.DistinctValues == 1 && !l.Held && !l.MayBeHeld && !l.HasForeignValue,
 		"a minority of the nodes store a stale value from an earlier holder or attempt, which will expire automatically")
-	clauses.AddIf(l.DistinctValues == 1 && !l.Held && l.HasForeignValue, "a minority of the nodes store a foreign value")
+	clauses.AddIf(l.DistinctValues <= 1 && !l.Held && l.HasForeignValue, "a minority of the nodes store a foreign value")
 	clauses.AddIf(l.Waiting > 0, "waiters: %d", l.Waiting)
 	clauses.AddIf(len(l.Failures) > 0, "%s", l.Failures.Describe())
 	return cmp.Or(clauses.String(), "no node stores a value for this lock")

@@ -15,10 +15,10 @@ import (
 // others, and too little to take over the lock.
 const shownValueLength = 8
 
-// isForeign reports whether a key has content that this library did not write, given the key's remaining lifetime.
+// isForeign reports whether a key has content that this library did not write. left is the key's remaining lifetime.
 func isForeign(value string, left time.Duration) bool {
 	if value == "" {
-		return false
+		return left != 0 // A missing key has no lifetime, whereas a key that stores the empty string has one.
 	}
 	hasOwnFormat := claim.HasValueFormat(value) || protocol.IsMarker(value)
 	return left < 0 || !hasOwnFormat
@@ -39,11 +39,11 @@ type valueFormatter struct {
 // format shortens a holder's value and replaces a foreign one, unless showValues is set.
 func (f *valueFormatter) format(value string, left time.Duration) string {
 	switch {
-	case f.showValues || value == "":
+	case f.showValues:
 		return value
 	case isForeign(value, left):
 		return f.labelForeign(value)
-	case protocol.IsMarker(value):
+	case value == "" || protocol.IsMarker(value):
 		return value
 	}
 	random, meta, _ := strings.Cut(value, ":")

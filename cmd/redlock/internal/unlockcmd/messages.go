@@ -18,7 +18,11 @@ const inspectAgainAdvice = "; verify with redlock inspect"
 // returns the message to print in that case.
 func describeIfFree(state cli.Report) (text string, free bool) {
 	if lock, isLock := state.(*lockview.Lock); isLock {
-		return "the lock is not held", lock.DistinctValues == 0 && len(lock.Failures) == 0
+		text = "the lock is not held"
+		if lock.HasForeignValue { // DistinctValues counts every foreign value except the empty string.
+			text = "the key stores an empty string, which is not a lock and may be application data"
+		}
+		return text, lock.DistinctValues == 0 && len(lock.Failures) == 0
 	}
 	semaphore := state.(*lockview.Semaphore)
 	inUse := slices.ContainsFunc(semaphore.Slots, func(slot lockview.Slot) bool { return slot.Held || slot.MayBeHeld })
