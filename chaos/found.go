@@ -141,13 +141,17 @@ func (f *Found) addOutcome(p fault.Plan, o Outcome) {
 	sum := check.Records(o.Header, o.Records, check.Tally{})
 	f.countUnclaimed(o.Records, sum)
 	exhibit := newExhibit(p, o)
-	if sum.Verdict == check.False && f.Config.TimingWarnings {
+	if sum.Verdict != check.True && f.Config.TimingWarnings {
 		tolerant := check.Tolerant(o.Header, o.Records)
-		if tolerant.Verdict == check.True {
+		switch {
+		case tolerant.Verdict == check.False:
+			sum.Results = preferSeriousFindings(sum, tolerant)
+		case tolerant.Verdict == check.True && sum.Verdict == check.False:
 			f.addWarning(p, sum, &exhibit)
 			sum = tolerant
-		} else {
-			sum.Results = preferSeriousFindings(sum, tolerant)
+		default:
+			// The machine stalled, or a check was inconclusive. Minor findings must not decide the verdict then either.
+			sum = tolerant
 		}
 	}
 	if sum.Verdict != check.True {
