@@ -122,7 +122,9 @@ func (r run) checkLeftovers() Result {
 			text += fmt.Sprintf(": %s (nodes %v)", key.Text, key.Nodes)
 		}
 		found.add(Left, recordList(key), "%s", text)
-		r.excuseIfStalled(found, interval{key.Call - stage.LeftoverSearch(r.plan), key.Call})
+		// The recovery phase records a key only after it has waited about this long for the key to disappear.
+		waited := 2 * stage.Bound(r.plan)
+		r.excuseIfStalled(found, interval{key.Call - waited, key.Call})
 	}
 	return found.toResult(Result{Name: "leftovers", Claim: C3, Waived: r.interrupted() && len(found) == 0, Checked: len(found)})
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/history"
 )
 
-// stallTimes returns the times at which the machine did not run the suite.
+// stallTimes returns the intervals in which the suite's process was waiting for the CPU.
 func stallTimes(records []history.Record) []interval {
 	var stalls []interval
 	for _, r := range records {
@@ -18,10 +18,11 @@ func stallTimes(records []history.Record) []interval {
 	return covered(stalls, 1)
 }
 
-// excuseIfStalled makes the last finding inconclusive if the machine was stalled for more than half of the interval in
-// which the lock should have made progress. Every request may then time out, which looks the same as a stuck lock.
+// excuseIfStalled changes the kind of the most recently added finding to Stalled if stalls cover more than half of
+// during, which is the interval in which the lock should have made progress. On such a machine every request may time
+// out, which looks the same as a stuck lock.
 //
-// Fewer stalls excuse nothing, because the bounds in real time already allow for a busy machine.
+// With less stalled time the finding remains a violation, because real-time bounds already allow for a busy machine.
 func (r run) excuseIfStalled(found findings, during interval) {
 	var stalled time.Duration
 	for _, s := range within(r.stalls, during) {

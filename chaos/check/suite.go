@@ -47,7 +47,7 @@ type run struct {
 	records []history.Record
 	// keyLife is the longest time that a key lives without renewal.
 	keyLife time.Duration
-	// stalls has the times at which the machine did not run the suite.
+	// stalls has the intervals in which the suite's process was waiting for the CPU.
 	stalls []interval
 	// tolerant makes the checkers accept minor timing findings; see Tolerant.
 	tolerant bool

@@ -125,10 +125,6 @@ func Bound(p fault.Plan) time.Duration {
 	return bound + LongestMinHold(p) + Settling + busyAllowance(p)
 }
 
-// LeftoverSearch returns how long the recovery phase waits for the nodes to have no keys, excluding the TTL of long
-// locks.
-func LeftoverSearch(p fault.Plan) time.Duration { return 2 * Bound(p) }
-
 // ShortKeysGone returns the delay, measured from when all faults are healed, after which only the keys of long locks
 // can remain. By then, all delayed requests have arrived, every node has caught up, and stale keys and keys set by
 // handoffs have expired.

@@ -248,7 +248,7 @@ func (s *Stage) recordLeftovers(ctx context.Context, keys []string) {
 // A request that a fault has delayed may arrive only now, and a busy machine may be slow. So the test is repeated until
 // a deadline, and keys are reported only if no repetition is clean.
 func (s *Stage) findLeftovers(ctx context.Context, names []string, longTTL time.Duration) ([]string, error) {
-	for end := time.Now().Add(LeftoverSearch(s.Plan) + longTTL); ; {
+	for end := time.Now().Add(2*Bound(s.Plan) + longTTL); ; {
 		workload.Idle(ctx, s.Plan.TTL)
 		if ctx.Err() != nil {
 			return nil, ctx.Err()

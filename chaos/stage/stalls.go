@@ -8,8 +8,8 @@ import (
 	"github.com/quorumlock/redlock/chaos/workload"
 )
 
-// recordStalls records each time that a timer of this process fires later than the given tolerance, until stop is
-// called. The timer depends on neither the lock nor the nodes, so its delay is evidence of an overloaded machine.
+// recordStalls runs a timer until stop is called, and records a stall whenever the timer is late by more than
+// tolerance. The timer depends on neither the lock nor the nodes, so its delay is evidence of an overloaded machine.
 func recordStalls(log workload.Sink, tolerance time.Duration) (stop func()) {
 	period := tolerance / 2
 	stopped := make(chan struct{})
