@@ -7,8 +7,8 @@ import (
 
 // countUnclaimed counts the double grants and stale writes of one plan that violate no guarantee.
 //
-// Double grants are counted in the records, as the timeline draws them. The checkers do not report all of them, because
-// they ignore a long lock from the moment at which it is at risk.
+// The double grants are all overlaps that the timeline draws, minus the violations. The findings of waived checkers
+// would miss some, because the checkers ignore a long lock once a majority of the nodes may have lost it.
 func (f *Found) countUnclaimed(records []history.Record, sum check.Summary) {
 	grants := 0
 	for _, crowd := range history.Crowds(records) {

@@ -41,19 +41,19 @@ func TestConflictsOutsideTheGuaranteesAreShownButPass(t *testing.T) {
 	}{
 		{
 			"in both parts", []Outcome{outside, outside}, report.OK,
-			"2 double grants (2 outside the guarantees)", `"unclaimed_double_grants": 2`,
+			"2 double grants (2 expected)", `"unclaimed_double_grants": 2`,
 		},
 		{
 			"in an invalid plan", []Outcome{invalid}, report.OK,
-			"1 double grant (1 outside the guarantees)", `"double_grants": 0`,
+			"1 double grant (1 expected)", `"double_grants": 0`,
 		},
 		{
 			"with a violation", []Outcome{twoHolders, outside}, report.Violated,
-			"2 double grants (1 outside the guarantees)", `"double_grants": 1`,
+			"2 double grants (1 expected)", `"double_grants": 1`,
 		},
 		{
 			"without fencing", []Outcome{unfenced}, report.OK,
-			"1 stale write (1 outside the guarantees)", `"unclaimed_stale_writes": 1`,
+			"1 stale write (1 expected)", `"unclaimed_stale_writes": 1`,
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -51,12 +51,12 @@ func (s summary) notesOn(t Tier) (notes []note) {
 		add(share(t.warningCount()) + " had a minor timing finding, which is only a warning. Use --strict to fail on any finding.")
 	}
 	if t.UnclaimedDoubleGrants > 0 {
-		add(count(t.UnclaimedDoubleGrants, "double grant") + " did not fail the run, because mutual exclusion is not " +
-			"claimed when a plan breaks the safety assumptions.")
+		add(count(t.UnclaimedDoubleGrants, "expected double grant") + " did not count as a violation. Two holders are " +
+			"possible when a plan deliberately breaks the safety assumptions, for example with a clock jump.")
 	}
 	if t.UnclaimedStaleWrites > 0 {
-		add(count(t.UnclaimedStaleWrites, "stale write") + " did not fail the run, because fencing is not claimed when " +
-			"the store ignores tokens.")
+		add(count(t.UnclaimedStaleWrites, "expected stale write") + " did not count as a violation. Stale writes are " +
+			"possible when a plan runs without fencing tokens.")
 	}
 	if t.InvalidPlans > 0 {
 		add(share(t.InvalidPlans)+" did not count towards coverage, because a fault could not be injected or healed.", t.InjectionErrors...)

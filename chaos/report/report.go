@@ -88,7 +88,8 @@ type Tier struct {
 	// holders are not counted if the plan violates the assumptions of C1.
 	DoubleGrants int `json:"double_grants"`
 	StaleWrites  int `json:"stale_writes"`
-	// UnclaimedDoubleGrants and UnclaimedStaleWrites count the remaining events, which do not affect the verdict.
+	// UnclaimedDoubleGrants and UnclaimedStaleWrites count the same events where the property is not guaranteed. Reports
+	// call them expected, and they do not affect the verdict.
 	UnclaimedDoubleGrants int `json:"unclaimed_double_grants,omitempty"`
 	UnclaimedStaleWrites  int `json:"unclaimed_stale_writes,omitempty"`
 

@@ -52,8 +52,8 @@ func (t Totals) String() string {
 		count(t.Acquisitions, "acquisition"), count(t.Faults, "fault"), count(t.Kinds, "kind"), t.Conflicts(), controls)
 }
 
-// Conflicts formats the numbers of double grants and stale writes that were observed, and says how many of them violate
-// no guarantee.
+// Conflicts formats the observed numbers of double grants and stale writes, such as "2 double grants (2 expected), 0
+// stale writes". An event is expected if its plan does not claim the property.
 func (t Totals) Conflicts() string {
 	return t.doubleGrants().String() + ", " + t.staleWrites().String()
 }
@@ -80,7 +80,7 @@ func (c conflictCount) Remark() string {
 	if c.Unclaimed == 0 {
 		return ""
 	}
-	return number(c.Unclaimed) + " outside the guarantees"
+	return number(c.Unclaimed) + " expected"
 }
 
 func (c conflictCount) String() string {

@@ -67,6 +67,6 @@ func TestChaosReplayShowsItsSeedAndWhatItObserved(t *testing.T) {
 	if err != nil {
 		t.Fatalf("%v: %s", err, output)
 	}
-	clitest.AssertMatches(t, string(output), `^sim .* [1-9]\d* double grants \(\d+ outside the guarantees\)`, `^replayed the plan with seed 10$`)
+	clitest.AssertMatches(t, string(output), `^sim .* [1-9]\d* double grants \(\d+ expected\)`, `^replayed the plan with seed 10$`)
 	clitest.AssertMatches(t, clitest.ReadFile(filepath.Join(dir, "summary.json")), `^  "seed": 10,$`, `"last_seed": 10,$`)
 }
