@@ -75,8 +75,8 @@ func (r *report) deploymentNotes() []string {
 			"redlock doctor shows their placement.")
 	}
 	if slices.ContainsFunc(r.Nodes, nodeStatus.requiresFullCoverage) {
-		notes = append(notes, fullCoverageSetting+" is yes, so one failed master stops the whole cluster until it is "+
-			"replaced. TOLERATES does not count recovery by failover. Set it to no on every server.")
+		notes = append(notes, fullCoverageSetting+" is yes, so one failed master stops the whole cluster until a replica "+
+			"takes over. TOLERATES counts that as an outage. Set "+fullCoverageSetting+" to no on every server.")
 	}
 	if groups := len(splitIntoGroups(r.Nodes)); groups > 1 {
 		notes = append(notes, fmt.Sprintf("The nodes form %d groups, and each lock uses one group. "+

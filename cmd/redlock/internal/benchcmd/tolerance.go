@@ -14,11 +14,11 @@ import (
 
 const fullCoverageSetting = "cluster-require-full-coverage"
 
-// placement says where a voter is in its Redis Cluster. A field is empty if the node is no voter, or if its master did
-// not reveal the value.
+// placement says where a voter is in its Redis Cluster. A field is empty if the node is not a voter, or if its master
+// did not reveal the value.
 type placement struct {
 	masterID string
-	// clusterID is the smallest ID of any server in the cluster.
+	// clusterID is the smallest ID of any server in the cluster, because a cluster has no ID of its own.
 	clusterID string
 	// fullCoverage is the master's value of fullCoverageSetting.
 	fullCoverage string
@@ -74,11 +74,12 @@ func toleratedInFleet(fleet []nodeStatus) int {
 		votes -= lost
 		failures++
 	}
-	return failures - 1 // The last failure has cost the quorum.
+	return failures - 1 // The count includes the failure that loses the quorum.
 }
 
 // failureDomain returns a name that is the same for nodes that stop voting when one server fails: the voters on one
-// master, or all voters of a cluster that requires full coverage.
+// master, or all voters of a cluster that requires full coverage. Each server applies its own value of that setting, so
+// the result is pessimistic if only some masters require full coverage.
 func failureDomain(status nodeStatus, fleet []nodeStatus) string {
 	stopsTheCluster := func(other nodeStatus) bool {
 		return other.requiresFullCoverage() && other.clusterID == status.clusterID
