@@ -81,6 +81,16 @@ func TestConflictsOutsideTheGuaranteesAreShownButPass(t *testing.T) {
 	}
 }
 
+func TestTimelineDoesNotCallAnExpectedDoubleGrantAViolation(t *testing.T) {
+	outside := twoHolders
+	outside.Header.Leases = false
+	found := runPlans(t.Context(), nil, Config{Runs: 3}, playerStartingWith(outside, outside, outside))
+	r := requireVerdict(t, found, report.OK)
+	if why := r.Timelines[0].Why; !strings.HasPrefix(why, "around the first double grant: ") {
+		t.Errorf("the timeline of a passing run is described as %q", why)
+	}
+}
+
 // The checkers ignore a long lock after a majority of the nodes has lost it, but the timeline still shows both holders.
 func TestSecondHolderOfALongLockAtRiskIsCounted(t *testing.T) {
 	outcome := handoffAfter(-100 * time.Millisecond)

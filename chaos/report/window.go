@@ -60,7 +60,9 @@ func Worst(records []history.Record, marks []Mark, width time.Duration) (Window,
 	}
 	if bad := slices.Concat(marks, overlaps(records)); len(bad) > 0 {
 		first := slices.MinFunc(bad, func(a, b Mark) int { return cmp.Compare(a.From, b.From) })
-		return fit(first.From - width/2), "around the first violation: " + first.Text
+		// Without a mark, the checkers have accepted the overlap, so it must not be called a violation.
+		what := ifElse(len(marks) > 0, "violation", "double grant")
+		return fit(first.From - width/2), "around the first " + what + ": " + first.Text
 	}
 	if len(starts) == 0 {
 		return fit(0), "at the start of the run (no faults were injected)"
