@@ -33,7 +33,7 @@ var (
 	durationBuckets  = []float64{.001, .005, .01, .05, .1, .5, 1, 5, 10, 30, 60, 300, 1800, 7200}
 )
 
-func (m *meters) make(meter metric.Meter, nodes metric.Int64Callback) error {
+func (m *meters) make(meter metric.Meter, reportNodesIn func(redlock.EventKind) metric.Int64Callback) error {
 	var errs []error
 	histogram := func(h *metric.Float64Histogram, name, description string, bounds []float64) {
 		var err error
@@ -50,6 +50,10 @@ func (m *meters) make(meter metric.Meter, nodes metric.Int64Callback) error {
 		*c, err = meter.Int64Counter(name, metric.WithUnit(unit), metric.WithDescription(description))
 		errs = append(errs, err)
 	}
+	nodeGauge := func(state redlock.EventKind, name, description string) {
+		_, err := meter.Int64ObservableGauge(name, metric.WithInt64Callback(reportNodesIn(state)), metric.WithDescription(description))
+		errs = append(errs, err)
+	}
 	histogram(&m.acquire, "redlock.acquire.duration", "Duration of lock acquisition calls, including time spent waiting.", durationBuckets)
 	histogram(&m.wait, "redlock.wait.duration", "Time spent waiting for a lock.", durationBuckets)
 	histogram(&m.renew, "redlock.renew.duration", "Duration of attempts to renew or extend a lock.", roundTripBuckets)
@@ -63,9 +67,9 @@ func (m *meters) make(meter metric.Meter, nodes metric.Int64Callback) error {
 	counter(&m.forgotten, "redlock.lock.forgotten", "{lock}", "Number of locks garbage collected without a call to Unlock.")
 	counter(&m.writtenBack, "redlock.token.written_back", "{token}", "Number of fencing tokens that required a second round trip.")
 	counter(&m.nodeEvents, "redlock.node.events", "{event}", "Number of node health events.")
-	_, err := meter.Int64ObservableGauge("redlock.node.up", metric.WithInt64Callback(nodes),
-		metric.WithDescription("1 if the node is voting, 0 if it is down or quarantined."))
-	return errors.Join(append(errs, err)...)
+	nodeGauge(redlock.NodeUp, "redlock.node.up", "1 if the node is voting, 0 if it is down or quarantined.")
+	nodeGauge(redlock.NodeQuarantined, "redlock.node.quarantined", "1 if the node is quarantined, 0 if it is voting or down.")
+	return errors.Join(errs...)
 }
 
 // labels returns the attributes shared by all metrics of a lock.
@@ -152,7 +156,7 @@ func (o *observer) updateNode(e redlock.Event) {
 	n := o.nodes[e.Node]
 	switch {
 	case e.Kind == redlock.NodeAdded && n == nil:
-		o.nodes[e.Node] = &node{lockers: 1, up: 1}
+		o.nodes[e.Node] = &node{lockers: 1, state: redlock.NodeUp}
 	case n == nil: // Ignore a late event from a closed Locker.
 	case e.Kind == redlock.NodeAdded:
 		n.lockers++
@@ -161,19 +165,23 @@ func (o *observer) updateNode(e redlock.Event) {
 		if n.lockers == 0 {
 			delete(o.nodes, e.Node)
 		}
-	case e.Kind == redlock.NodeUp:
-		n.up = 1
-	case e.Kind == redlock.NodeDown, e.Kind == redlock.NodeQuarantined:
-		n.up = 0
+	case e.Kind == redlock.NodeUp, e.Kind == redlock.NodeDown, e.Kind == redlock.NodeQuarantined:
+		n.state = e.Kind
 	}
 }
 
-// report is the collection callback of the redlock.node.up gauge.
-func (o *observer) report(_ context.Context, gauge metric.Int64Observer) error {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	for name, n := range o.nodes {
-		gauge.Observe(n.up, metric.WithAttributes(nodeKey.String(name)))
+// reportNodesIn returns the collection callback of a gauge that is 1 for nodes in the given state, otherwise 0.
+func (o *observer) reportNodesIn(state redlock.EventKind) metric.Int64Callback {
+	return func(_ context.Context, gauge metric.Int64Observer) error {
+		o.mu.Lock()
+		defer o.mu.Unlock()
+		for name, n := range o.nodes {
+			var value int64
+			if n.state == state {
+				value = 1
+			}
+			gauge.Observe(value, metric.WithAttributes(nodeKey.String(name)))
+		}
+		return nil
 	}
-	return nil
 }

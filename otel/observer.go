@@ -27,6 +27,7 @@
 //	redlock.token.written_back  counter    tokens needing a second round trip
 //	redlock.locker.overloaded   up-down    Lockers rejecting new locks
 //	redlock.node.up             gauge      1 if the node is voting, otherwise 0  redlock.node.name
+//	redlock.node.quarantined    gauge      1 if reachable but quarantined        redlock.node.name
 //	redlock.node.events         counter    node events (down, up, quarantined…)  redlock.node.name, redlock.node.event
 //
 // The error.type attribute is set only on failure. Its value is held, no_quorum, overloaded, lost, closed, canceled,
@@ -87,8 +88,8 @@ type observer struct {
 
 // node is the last reported state of a node.
 type node struct {
-	lockers int   // the number of Lockers that use the node
-	up      int64 // 1 or 0
+	lockers int               // the number of Lockers that use the node
+	state   redlock.EventKind // NodeUp, NodeDown or NodeQuarantined
 }
 
 // record is the tracing state of an acquisition and the resulting lock.
@@ -109,7 +110,7 @@ func Observer(opts ...Option) (func(context.Context, redlock.Event), error) {
 	o.tracer = o.tracers.Tracer(scope)
 	o.known = map[uint64]*record{}
 	o.nodes = map[string]*node{}
-	if err := o.meters.make(o.provider.Meter(scope), o.report); err != nil {
+	if err := o.meters.make(o.provider.Meter(scope), o.reportNodesIn); err != nil {
 		return nil, err
 	}
 	return o.observe, nil

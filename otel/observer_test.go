@@ -227,6 +227,7 @@ func TestLocker(t *testing.T) {
 			"redlock.lock.lost{} 1",
 			"redlock.lock.duration{…=released} 1 …",
 			"redlock.lock.duration{…=lost} 1 …",
+			"redlock.node.quarantined{…=a} 0",
 			"redlock.node.up{…=a} 0",
 			"redlock.node.up{…=b} 0",
 			"redlock.node.up{…=c} 1",
@@ -249,6 +250,6 @@ func TestLocker(t *testing.T) {
 			"redlock.node.events{…=up,…=a} …",
 		)
 		require.NoError(f, other.Close())
-		f.requireTelemetry("no redlock.node.up…")
+		f.requireTelemetry("no redlock.node.up…", "no redlock.node.quarantined…")
 	})
 }

@@ -18,6 +18,7 @@
 //	redlock_renewals_total         counter    renewal and Extend attempts           outcome
 //	redlock_lockers_overloaded     gauge      Lockers rejecting new locks
 //	redlock_node_up                gauge      1 if the node is voting, otherwise 0  node
+//	redlock_node_quarantined       gauge      1 if reachable but quarantined        node
 //	redlock_node_events_total      counter    node health events                    node, event
 //
 // # Labels
@@ -65,16 +66,17 @@ type Metrics struct {
 	mu      sync.Mutex
 	lockers map[string]int // the number of Lockers that use each node
 
-	acquired   *prometheus.HistogramVec
-	waiting    *prometheus.GaugeVec
-	held       *prometheus.GaugeVec
-	holds      *prometheus.HistogramVec
-	lost       *prometheus.CounterVec
-	forgotten  *prometheus.CounterVec
-	renewals   *prometheus.CounterVec
-	overloaded prometheus.Gauge
-	nodeUp     *prometheus.GaugeVec
-	nodeEvents *prometheus.CounterVec
+	acquired    *prometheus.HistogramVec
+	waiting     *prometheus.GaugeVec
+	held        *prometheus.GaugeVec
+	holds       *prometheus.HistogramVec
+	lost        *prometheus.CounterVec
+	forgotten   *prometheus.CounterVec
+	renewals    *prometheus.CounterVec
+	overloaded  prometheus.Gauge
+	nodeUp      *prometheus.GaugeVec
+	quarantined *prometheus.GaugeVec
+	nodeEvents  *prometheus.CounterVec
 }
 
 // New creates a collector. The caller must register it with a Prometheus registry.
@@ -108,6 +110,7 @@ func New(opts ...Option) *Metrics {
 	m.overloaded = prometheus.NewGauge(prometheus.GaugeOpts{
 		Name: "redlock_lockers_overloaded", Help: "Number of Lockers rejecting new locks because renewals are behind schedule."})
 	m.nodeUp = gauge("redlock_node_up", "1 if the node is voting, 0 if it is down or quarantined.", []string{"node"})
+	m.quarantined = gauge("redlock_node_quarantined", "1 if the node is quarantined, 0 if it is voting or down.", []string{"node"})
 	m.nodeEvents = counter("redlock_node_events_total", "Number of node health events.", []string{"node", "event"})
 	if m.names == nil {
 		m.initSeries()
@@ -133,7 +136,10 @@ func (m *Metrics) initSeries(lock ...string) {
 func toValidUTF8(text string) string { return strings.ToValidUTF8(text, "\uFFFD") }
 
 func (m *Metrics) collectors() []prometheus.Collector {
-	return []prometheus.Collector{m.acquired, m.waiting, m.held, m.holds, m.lost, m.forgotten, m.renewals, m.overloaded, m.nodeUp, m.nodeEvents}
+	return []prometheus.Collector{
+		m.acquired, m.waiting, m.held, m.holds, m.lost, m.forgotten, m.renewals, m.overloaded,
+		m.nodeUp, m.quarantined, m.nodeEvents,
+	}
 }
 
 // Describe implements [prometheus.Collector].

@@ -3,6 +3,7 @@ package redlockprometheus_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"strings"
 	"testing"
@@ -84,6 +85,31 @@ func TestNames(t *testing.T) {
 	assertMatchesGoldenFile(t, m, "names.txt", "redlock_locks_held", "redlock_locks_lost_total", "redlock_node_up")
 }
 
+// The quarantine gauge follows the latest state of a node, so a node that dies during a quarantine counts as down.
+func TestQuarantineGauge(t *testing.T) {
+	const header = `# HELP redlock_node_quarantined 1 if the node is quarantined, 0 if it is voting or down.
+# TYPE redlock_node_quarantined gauge
+`
+	m := redlockprometheus.New()
+	for _, step := range []struct {
+		kind redlock.EventKind
+		want int
+	}{
+		{redlock.NodeAdded, 0},
+		{redlock.NodeQuarantined, 1},
+		{redlock.NodeAdded, 1},
+		{redlock.NodeDown, 0},
+		{redlock.NodeQuarantined, 1},
+		{redlock.NodeUp, 0},
+	} {
+		m.Observe(t.Context(), redlock.Event{Kind: step.kind, Node: "a"})
+		want := header + fmt.Sprintf("redlock_node_quarantined{node=\"a\"} %d\n", step.want)
+		if err := testutil.CollectAndCompare(m, strings.NewReader(want), "redlock_node_quarantined"); err != nil {
+			t.Errorf("after %s: %v", step.kind, err)
+		}
+	}
+}
+
 // The gauges reflect a real Locker's lock and nodes. After Close, no lock is held and the node gauges are removed.
 func TestLocker(t *testing.T) {
 	m := redlockprometheus.New()
@@ -101,5 +127,5 @@ func TestLocker(t *testing.T) {
 	}
 	assertMatchesGoldenFile(t, m, "held.txt", "redlock_locks_held", "redlock_node_up")
 	locker.Close()
-	assertMatchesGoldenFile(t, m, "closed.txt", "redlock_locks_held", "redlock_node_up")
+	assertMatchesGoldenFile(t, m, "closed.txt", "redlock_locks_held", "redlock_node_up", "redlock_node_quarantined")
 }

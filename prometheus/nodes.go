@@ -10,7 +10,7 @@ var nodeEvents = map[redlock.EventKind]string{
 
 const settledByClock = "settled_by_clock"
 
-// observeNode updates the metrics for a node event. redlock_node_up is exported as long as any Locker uses the node.
+// observeNode updates the metrics for a node event. The node's gauges are exported as long as any Locker uses the node.
 func (m *Metrics) observeNode(name string, e redlock.Event) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -19,22 +19,29 @@ func (m *Metrics) observeNode(name string, e redlock.Event) {
 		m.lockers[name]++
 		if m.lockers[name] == 1 {
 			m.nodeUp.WithLabelValues(name).Set(1)
+			m.quarantined.WithLabelValues(name).Set(0)
 		}
 		for _, what := range nodeEvents {
 			m.nodeEvents.WithLabelValues(name, what)
 		}
 		m.nodeEvents.WithLabelValues(name, settledByClock)
-	case m.lockers[name] == 0: // A late event from a closed Locker must not recreate the gauge.
+	case m.lockers[name] == 0: // A late event from a closed Locker must not recreate the gauges.
 	case e.Kind == redlock.NodeRemoved:
 		m.lockers[name]--
 		if m.lockers[name] == 0 {
 			delete(m.lockers, name)
 			m.nodeUp.DeleteLabelValues(name)
+			m.quarantined.DeleteLabelValues(name)
 		}
 	case e.Kind == redlock.NodeUp:
 		m.nodeUp.WithLabelValues(name).Set(1)
-	case e.Kind == redlock.NodeDown, e.Kind == redlock.NodeQuarantined:
+		m.quarantined.WithLabelValues(name).Set(0)
+	case e.Kind == redlock.NodeDown:
 		m.nodeUp.WithLabelValues(name).Set(0)
+		m.quarantined.WithLabelValues(name).Set(0)
+	case e.Kind == redlock.NodeQuarantined:
+		m.nodeUp.WithLabelValues(name).Set(0)
+		m.quarantined.WithLabelValues(name).Set(1)
 	}
 	what := nodeEvents[e.Kind]
 	if e.Kind == redlock.NodeSettled && e.Err != nil {
