@@ -17,5 +17,5 @@ download_promtool() {
 alerts() {
 	step 'download promtool' download_promtool
 	step 'promtool check rules' "$promtool" check rules --lint-fatal prometheus/alerts.yml
-	step 'promtool test rules' "$promtool" test rules prometheus/testdata/alerts_test.yml
+	step 'promtool test rules' "$promtool" test rules prometheus/testdata/*_test.yml
 }

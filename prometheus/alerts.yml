@@ -4,28 +4,47 @@
 groups:
   - name: redlock-availability
     rules:
-      # Calls are counted when they return. If callers wait indefinitely, RedlockQuorumAtRisk reports the outage.
+      # The first clause uses the state of the nodes, because blocked calls are not counted until they return. The
+      # second clause covers calls that have been failing for minutes although the nodes appear healthy. A rate stays
+      # above zero after an outage, so that clause also requires evidence that the outage continues: either a call has
+      # failed since the previous scrape, or every recent call has failed and no node has recovered.
       - alert: RedlockNoQuorum
-        expr: sum by (job) (rate(redlock_acquire_seconds_count{outcome="no_quorum"}[3m])) > 0
-        for: 5m
+        expr: |
+          min by (job) (avg by (job, instance) (redlock_node_up)) <= 0.5
+          or (
+            sum by (job) (rate(redlock_acquire_seconds_count{outcome="no_quorum"}[3m] offset 3m)) > 0
+            and (
+              sum by (job) (irate(redlock_acquire_seconds_count{outcome="no_quorum"}[3m])) > 0
+              or (
+                sum by (job) (rate(redlock_acquire_seconds_count{outcome="no_quorum"}[3m])) > 0
+                unless sum by (job) (rate(redlock_acquire_seconds_count{outcome!="no_quorum"}[3m])) > 0
+                unless sum by (job) (rate(redlock_node_events_total{event="up"}[5m])) > 0
+              )
+            )
+          )
+        for: 2m
         labels:
           severity: critical
         annotations:
-          summary: "Lock calls are failing with ErrNoQuorum."
+          summary: "Lock calls are blocked or failing with ErrNoQuorum."
           description: >-
-            A majority of the nodes is unavailable. The error lists each failed node and the reason. Run redlock doctor.
+            At least one client cannot get votes from a majority of the nodes. Run redlock doctor.
           runbook_url: https://github.com/quorumlock/redlock/blob/main/docs/operations.md#non-voting-nodes
 
-      # This rule assumes that each process uses a single set of nodes, without groups.
+      # This rule assumes that each process uses a single set of nodes, without groups. It has one alert for each failed
+      # node, so that the outages of a rolling restart do not add up and many processes do not multiply the alert.
       - alert: RedlockQuorumAtRisk
         expr: |
-          sum by (job, instance) (redlock_node_up) - 1 <= count by (job, instance) (redlock_node_up) / 2
-          and min by (job, instance) (redlock_node_up) == 0
+          count by (job, node) (
+            redlock_node_up == 0
+            and on (job, instance)
+            sum by (job, instance) (redlock_node_up) - 1 <= count by (job, instance) (redlock_node_up) / 2
+          )
         for: 5m
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.instance }} cannot tolerate another node failure."
+          summary: "Node {{ $labels.node }} is not voting, and no redundancy is left."
           description: >-
             The quorum is already lost, or will be lost if one more node fails. Restore the non-voting nodes.
           runbook_url: https://github.com/quorumlock/redlock/blob/main/docs/operations.md#non-voting-nodes
@@ -38,30 +57,45 @@ groups:
         annotations:
           summary: "Node {{ $labels.node }} is not voting."
           description: >-
-            At least one client reports the node as unreachable, misconfigured or quarantined. Run redlock doctor.
+            At least one client reports that the node is unreachable, rejects writes, or is misconfigured or
+            quarantined. Run redlock doctor.
           runbook_url: https://github.com/quorumlock/redlock/blob/main/docs/operations.md#non-voting-nodes
 
-      # This rule matches a non-voting node that was quarantined in the last 10 minutes, including quarantines that
-      # began before the process was first scraped. After 10 minutes, only RedlockNodeDown continues to fire.
-      # If you raise MaxTTL, set "for" to at least twice the quarantine duration (MaxTTL plus up to 24.5 s on Redis
-      # Cluster), and keep both 10m values longer than "for".
-      - alert: RedlockNodeQuarantined
+      # Each recovery resets "for" in the other rules, so this rule covers a node that recovers more often than every
+      # five minutes. It uses changes() because every Locker in a process counts the same recovery, and the median of
+      # the running processes because one client may have a bad connection. The ALERTS clause keeps the alert from
+      # flapping at the threshold.
+      - alert: RedlockNodeFlapping
         expr: |
-          min by (job, node) (redlock_node_up) == 0
-          and sum by (job, node) (
-            increase(redlock_node_events_total{event="quarantined"}[10m]) > 0
-            or (
-              redlock_node_events_total{event="quarantined"} > 0
-              unless last_over_time(redlock_node_events_total{event="quarantined"}[1h] offset 10m)
-            )
+          max by (job, node) (changes(redlock_node_events_total{event="up"}[6m])) > 0
+          and on (job, node) (
+            quantile by (job, node) (
+              0.5,
+              changes(redlock_node_events_total{event="up"}[15m]) and on (job, instance, node) redlock_node_up
+            ) >= 4
+            or ALERTS{alertname="RedlockNodeFlapping", alertstate="firing"}
           )
+        labels:
+          severity: warning
+        annotations:
+          summary: "Node {{ $labels.node }} keeps failing and recovering."
+          description: >-
+            The node stopped voting at least four times in 15 minutes. Check for restarts, memory pressure and network
+            problems.
+          runbook_url: https://github.com/quorumlock/redlock/blob/main/docs/operations.md#non-voting-nodes
+
+      # If you raise MaxTTL, set "for" to at least twice the quarantine duration (MaxTTL plus up to 24.5 s on Redis
+      # Cluster).
+      - alert: RedlockNodeQuarantined
+        expr: max by (job, node) (redlock_node_quarantined) == 1
         for: 2m
         labels:
           severity: warning
         annotations:
-          summary: "Node {{ $labels.node }} was recently quarantined and is not voting."
+          summary: "Node {{ $labels.node }} is reachable but remains quarantined."
           description: >-
-            The node keeps restarting or evicting keys, or too few other nodes are reachable. Run redlock doctor.
+            The node keeps evicting keys, has lost its replicas, or cannot catch up with the other nodes. Run redlock
+            doctor.
           runbook_url: https://github.com/quorumlock/redlock/blob/main/docs/operations.md#non-voting-nodes
 
       # A lease that expires before Unlock is called also counts as a lost lock.
@@ -73,7 +107,7 @@ groups:
           summary: "Locks are being lost before they are released."
           description: >-
             Check for node failures, CPU starvation of the application, and suspended machines.
-          runbook_url: https://github.com/quorumlock/redlock/blob/main/docs/operations.md#monitoring
+          runbook_url: https://github.com/quorumlock/redlock/blob/main/docs/operations.md#lost-locks
 
       - alert: RedlockLockerOverloaded
         expr: redlock_lockers_overloaded > 0
@@ -103,7 +137,7 @@ groups:
           summary: "A lock on {{ $labels.instance }} was garbage collected without a call to Unlock."
           description: >-
             This is an application bug. Find the lock name in the logs, and use Do or defer Unlock.
-          runbook_url: https://github.com/quorumlock/redlock/blob/main/docs/guide.md#lock-and-unlock
+          runbook_url: https://github.com/quorumlock/redlock/blob/main/docs/operations.md#lost-locks
 
       # Close can emit this event after the last scrape of a process, so also check the logs.
       - alert: RedlockReleaseAbandoned
@@ -134,7 +168,7 @@ groups:
           summary: "The order of fencing tokens temporarily depends on the nodes' clocks."
           description: >-
             A majority of the nodes restarted or lost data. Check that their clocks are correct.
-          runbook_url: https://github.com/quorumlock/redlock/blob/main/docs/safety.md#guarantees
+          runbook_url: https://github.com/quorumlock/redlock/blob/main/docs/operations.md#correcting-a-clock
 
   # A Locker usually reports these problems only once, at startup, so the rules test the value of the counter instead of
   # its rate. After correcting the configuration, restart the application to resolve the alert.
@@ -149,7 +183,7 @@ groups:
           summary: "A client uses node {{ $labels.node }} without the restart guard."
           description: >-
             A node restart can now give a lock to two clients. Enable the restart guard on every client of this node.
-          runbook_url: https://github.com/quorumlock/redlock/blob/main/docs/safety.md#disabling-the-restart-guard
+          runbook_url: https://github.com/quorumlock/redlock/blob/main/docs/operations.md#configuration-warnings
 
       - alert: RedlockNodeHasReplicas
         expr: max by (job, node) (redlock_node_events_total{event="has_replicas"}) > 0
@@ -159,7 +193,7 @@ groups:
           summary: "Node {{ $labels.node }} has replicas but is addressed directly."
           description: >-
             A failover behind this address can give a lock to two clients. Connect through Sentinel.
-          runbook_url: https://github.com/quorumlock/redlock/blob/main/docs/servers.md#failover-behind-one-endpoint
+          runbook_url: https://github.com/quorumlock/redlock/blob/main/docs/operations.md#configuration-warnings
 
       - alert: RedlockNodeMayEvict
         expr: max by (job, node) (redlock_node_events_total{event="may_evict"}) > 0
@@ -169,7 +203,7 @@ groups:
           summary: "Node {{ $labels.node }} has an eviction policy."
           description: >-
             The node is quarantined whenever it evicts keys. Set maxmemory-policy to noeviction.
-          runbook_url: https://github.com/quorumlock/redlock/blob/main/docs/servers.md#eviction
+          runbook_url: https://github.com/quorumlock/redlock/blob/main/docs/operations.md#configuration-warnings
 
   # These rules need redis_exporter and node_exporter. Add label selectors to restrict them to your lock servers.
   - name: redlock-servers
@@ -183,7 +217,7 @@ groups:
           summary: "{{ $labels.instance }} is using more than 90% of maxmemory."
           description: >-
             A node that has reached its memory limit grants few or no locks. Free memory or increase maxmemory.
-          runbook_url: https://github.com/quorumlock/redlock/blob/main/docs/servers.md#eviction
+          runbook_url: https://github.com/quorumlock/redlock/blob/main/docs/operations.md#non-voting-nodes
 
       # The threshold is half of the drift allowance for the default TTL (1% of 10 s).
       - alert: RedlockClockOffset

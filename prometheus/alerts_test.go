@@ -3,6 +3,7 @@ package redlockprometheus_test
 import (
 	"os"
 	"regexp"
+	"strings"
 	"testing"
 )
 
@@ -15,12 +16,49 @@ func TestAlertsSelectExportedSeries(t *testing.T) {
 		t.Fatal("the rules select no redlock metrics")
 	}
 	for _, selector := range selectors {
-		metric, label := selector[1], selector[2]
+		metric := selector[1]
+		label := strings.ReplaceAll(selector[2], "!=", "=") // An excluded label value must exist too.
 		series := regexp.MustCompile(`(?m)^` + metric + `\b.*` + regexp.QuoteMeta(label))
 		if !series.MatchString(exported) {
 			t.Errorf("no exported series matches %s", selector[0])
 		}
 	}
+}
+
+// Every alert is listed in the manual and links to a section that names it, so that the reader of an alert lands on its
+// remedy. The tests in the docs directory check that the anchors exist.
+func TestAlertsLinkToTheirRunbooks(t *testing.T) {
+	const runbookURL = `runbook_url: https://github.com/quorumlock/redlock/blob/main/docs/operations.md#(\S+)`
+	sections := sectionsByAnchor(mustReadFile(t, "../docs/operations.md"))
+	rules := strings.Split(mustReadFile(t, "alerts.yml"), "- alert: ")[1:]
+	if len(rules) == 0 {
+		t.Fatal("there are no rules")
+	}
+	for _, rule := range rules {
+		name, _, _ := strings.Cut(rule, "\n")
+		anchors := findCaptures(runbookURL, rule)
+		if len(anchors) != 1 {
+			t.Errorf("%s: got %d links to the operations manual, want 1", name, len(anchors))
+			continue
+		}
+		if !strings.Contains(sections[anchors[0]], "`"+name+"`") {
+			t.Errorf("%s links to #%s, which does not mention the alert", name, anchors[0])
+		}
+		if row := "| [`" + name + "`](#" + anchors[0] + ") |"; !strings.Contains(sections["monitoring"], row) {
+			t.Errorf("the table of alerts has no row that begins with %q", row)
+		}
+	}
+}
+
+// sectionsByAnchor splits a page at its headings. It supports only headings that consist of words.
+func sectionsByAnchor(page string) map[string]string {
+	sections := map[string]string{}
+	for _, section := range regexp.MustCompile(`(?m)^##+ `).Split(page, -1) {
+		heading, text, _ := strings.Cut(section, "\n")
+		anchor := strings.ReplaceAll(strings.ToLower(heading), " ", "-")
+		sections[anchor] = text
+	}
+	return sections
 }
 
 func mustReadFile(t *testing.T, path string) string {

@@ -1,6 +1,8 @@
-# Run these tests with ".ci/run alerts". Each expectation lists all alerts that are firing at that time.
+# Run these tests with ".ci/run alerts". Each expectation lists all alerts that are firing at that time, or that have
+# fired until then. The series are synthetic and use the longest supported scrape interval.
 rule_files:
   - ../alerts.yml
+evaluation_interval: 15s
 
 tests:
   - name: a healthy single node under contention
@@ -102,7 +104,9 @@ tests:
     interval: 1m
     input_series:
       - {series: 'redlock_node_up{node="a"}', values: '1 0x20'}
-      - {series: 'redlock_node_events_total{node="a",event="quarantined"}', values: '0 1x20'}
+      - {series: 'redlock_node_quarantined{node="a"}', values: '0 1x20'}
+      - {series: 'redlock_node_up{node="b"}', values: '1x30'}
+      - {series: 'redlock_node_up{node="c"}', values: '1x30'}
     promql_expr_test:
       - expr: *firing
         eval_time: 2m
@@ -111,26 +115,200 @@ tests:
         eval_time: 3m
         exp_samples:
           - {labels: '{alertname="RedlockNodeQuarantined"}', value: 1}
+      - expr: *firing
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="RedlockNodeDown"}', value: 1}
+          - {labels: '{alertname="RedlockNodeQuarantined"}', value: 1}
+          - {labels: '{alertname="RedlockQuorumAtRisk"}', value: 1}
 
   - name: a quarantine starts before the first scrape
     interval: 1m
     input_series:
       - {series: 'redlock_node_up{node="a"}', values: '0x20'}
-      - {series: 'redlock_node_events_total{node="a",event="quarantined"}', values: '1x20'}
+      - {series: 'redlock_node_quarantined{node="a"}', values: '1x20'}
+      - {series: 'redlock_node_up{node="b"}', values: '1x30'}
+      - {series: 'redlock_node_up{node="c"}', values: '1x30'}
     promql_expr_test:
       - expr: *firing
         eval_time: 2m
         exp_samples:
           - {labels: '{alertname="RedlockNodeQuarantined"}', value: 1}
 
-  - name: a node fails long after a quarantine
+  - name: a node dies soon after a quarantine
     interval: 1m
     input_series:
-      - {series: 'redlock_node_up{node="a"}', values: '1x19 0x10'}
-      - {series: 'redlock_node_events_total{node="a",event="quarantined"}', values: '1x30'}
+      - {series: 'redlock_node_up{node="a"}', values: '1 0x20'}
+      - {series: 'redlock_node_quarantined{node="a"}', values: '0 1 0x20'}
+      - {series: 'redlock_node_events_total{node="a",event="quarantined"}', values: '0 1x20'}
+      - {series: 'redlock_node_up{node="b"}', values: '1x30'}
+      - {series: 'redlock_node_up{node="c"}', values: '1x30'}
+    promql_expr_test:
+      - expr: &fired count by (alertname) (last_over_time(ALERTS{alertstate="firing"}[1h]))
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="RedlockNodeDown"}', value: 1}
+          - {labels: '{alertname="RedlockQuorumAtRisk"}', value: 1}
+
+  - name: two short outages that each span a scrape
+    interval: 1m
+    input_series:
+      - {series: 'redlock_node_up{node="a"}', values: '1 0 1 1 1 0 1x20'}
+      - {series: 'redlock_node_events_total{node="a",event="up"}', values: '0 0 1 1 1 1 2x20'}
+      - {series: 'redlock_acquire_seconds_count{outcome="no_quorum"}', values: '0 5 10 10 10 15 20x20'}
+      - {series: 'redlock_acquire_seconds_count{outcome="ok"}', values: '0+50x25'}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 20m
+        exp_samples: []
+
+  - name: a job fails during an outage and then stops calling
+    interval: 1m
+    input_series:
+      - {series: 'redlock_node_up{node="a"}', values: '1x5 0 0 1x20'}
+      - {series: 'redlock_node_events_total{node="a",event="up"}', values: '0x7 1x20'}
+      - {series: 'redlock_acquire_seconds_count{outcome="no_quorum"}', values: '0x5 50 100 150x20'}
+      - {series: 'redlock_acquire_seconds_count{outcome="ok"}', values: '0x25'}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 20m
+        exp_samples: []
+
+  - name: frequent calls fail although the nodes appear healthy
+    interval: 1m
+    input_series:
+      - {series: 'redlock_node_up{node="a"}', values: '1x20'}
+      - {series: 'redlock_acquire_seconds_count{outcome="no_quorum"}', values: '0+10x10 100x10'}
+      - {series: 'redlock_acquire_seconds_count{outcome="ok"}', values: '0+1x20'}
     promql_expr_test:
       - expr: *firing
-        eval_time: 23m
+        eval_time: 5m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="RedlockNoQuorum"}', value: 1}
+      - expr: *firing
+        eval_time: 11m
+        exp_samples: []
+
+  - name: rare calls fail although the nodes appear healthy
+    interval: 1m
+    input_series:
+      - {series: 'redlock_node_up{node="a"}', values: '1x20'}
+      - {series: 'redlock_acquire_seconds_count{outcome="no_quorum"}', values: '0 1 1 2 2 3 3 4 4 5x10'}
+      - {series: 'redlock_acquire_seconds_count{outcome="ok"}', values: '0x10 1x10'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 7m
+        exp_samples:
+          - {labels: '{alertname="RedlockNoQuorum"}', value: 1}
+      - expr: *firing
+        eval_time: 8m
+        exp_samples:
+          - {labels: '{alertname="RedlockNoQuorum"}', value: 1}
+      - expr: *firing
+        eval_time: 11m
+        exp_samples: []
+
+  - name: a slow rolling restart
+    interval: 1m
+    input_series:
+      - {series: 'redlock_node_up{node="a"}', values: '1 0 0 0 1x20'}
+      - {series: 'redlock_node_up{node="b"}', values: '1x3 0 0 0 1x20'}
+      - {series: 'redlock_node_up{node="c"}', values: '1x6 0 0 0 1x20'}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 20m
+        exp_samples: []
+
+  - name: many processes report one failed node
+    interval: 1m
+    input_series:
+      - {series: 'redlock_node_up{node="a",instance="1"}', values: '0x10'}
+      - {series: 'redlock_node_up{node="b",instance="1"}', values: '1x10'}
+      - {series: 'redlock_node_up{node="c",instance="1"}', values: '1x10'}
+      - {series: 'redlock_node_up{node="a",instance="2"}', values: '0x10'}
+      - {series: 'redlock_node_up{node="b",instance="2"}', values: '1x10'}
+      - {series: 'redlock_node_up{node="c",instance="2"}', values: '1x10'}
+      - {series: 'redlock_node_up{node="a",instance="3"}', values: '0x10'}
+      - {series: 'redlock_node_up{node="b",instance="3"}', values: '1x10'}
+      - {series: 'redlock_node_up{node="c",instance="3"}', values: '1x10'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{alertname="RedlockNodeDown"}', value: 1}
+          - {labels: '{alertname="RedlockQuorumAtRisk"}', value: 1}
+
+  - name: many processes with five Lockers each report one restart
+    interval: 1m
+    input_series:
+      - {series: 'redlock_node_up{node="a",instance="1"}', values: '1x20'}
+      - {series: 'redlock_node_events_total{node="a",instance="1",event="up"}', values: '0 0 5x20'}
+      - {series: 'redlock_node_up{node="a",instance="2"}', values: '1x20'}
+      - {series: 'redlock_node_events_total{node="a",instance="2",event="up"}', values: '0 0 5x20'}
+      - {series: 'redlock_node_up{node="a",instance="3"}', values: '1x20'}
+      - {series: 'redlock_node_events_total{node="a",instance="3",event="up"}', values: '0 0 5x20'}
+      - {series: 'redlock_node_up{node="a",instance="4"}', values: '1x20'}
+      - {series: 'redlock_node_events_total{node="a",instance="4",event="up"}', values: '0 0 5x20'}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 20m
+        exp_samples: []
+
+  - name: one of three processes has a bad connection
+    interval: 1m
+    input_series:
+      - {series: 'redlock_node_up{node="a",instance="1"}', values: '1x20'}
+      - {series: 'redlock_node_events_total{node="a",instance="1",event="up"}', values: '0+1x20'}
+      - {series: 'redlock_node_up{node="a",instance="2"}', values: '1x20'}
+      - {series: 'redlock_node_events_total{node="a",instance="2",event="up"}', values: '0x20'}
+      - {series: 'redlock_node_up{node="a",instance="3"}', values: '1x20'}
+      - {series: 'redlock_node_events_total{node="a",instance="3",event="up"}', values: '0x20'}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 20m
+        exp_samples: []
+
+  - name: a node keeps restarting after a deployment has replaced the processes
+    interval: 1m
+    input_series:
+      - {series: 'redlock_node_up{node="a",instance="1"}', values: '1 1 stale'}
+      - {series: 'redlock_node_events_total{node="a",instance="1",event="up"}', values: '0 0 stale'}
+      - {series: 'redlock_node_up{node="a",instance="2"}', values: '1 1 stale'}
+      - {series: 'redlock_node_events_total{node="a",instance="2",event="up"}', values: '0 0 stale'}
+      - {series: 'redlock_node_up{node="a",instance="3"}', values: '_ _ 1x20'}
+      - {series: 'redlock_node_events_total{node="a",instance="3",event="up"}', values: '_ _ 0+1x20'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="RedlockNodeFlapping"}', value: 1}
+
+  - name: a node restarts every four to five minutes
+    interval: 1m
+    input_series:
+      - {series: 'redlock_node_up{node="a"}', values: '1x40'}
+      - {series: 'redlock_node_events_total{node="a",event="up"}', values: '0 1x3 2x3 3x3 4x4 5x4 6x20'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 12m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 13m
+        exp_samples:
+          - {labels: '{alertname="RedlockNodeFlapping"}', value: 1}
+      - expr: *firing
+        eval_time: 17m
+        exp_samples:
+          - {labels: '{alertname="RedlockNodeFlapping"}', value: 1}
+      - expr: *firing
+        eval_time: 22m
+        exp_samples:
+          - {labels: '{alertname="RedlockNodeFlapping"}', value: 1}
+      - expr: *firing
+        eval_time: 30m
         exp_samples: []
 
   - name: an overloaded Locker loses locks
