@@ -1,5 +1,5 @@
 # Run these tests with ".ci/run alerts". Each expectation lists all alerts that are firing at that time, or that have
-# fired until then. The series are synthetic and use the longest supported scrape interval.
+# fired until then. The series are synthetic, and most use the longest supported scrape interval.
 rule_files:
   - ../alerts.yml
 evaluation_interval: 15s
@@ -163,15 +163,22 @@ tests:
         exp_samples: []
 
   - name: a job fails during an outage and then stops calling
-    interval: 1m
+    interval: 15s
     input_series:
-      - {series: 'redlock_node_up{node="a"}', values: '1x5 0 0 1x20'}
-      - {series: 'redlock_node_events_total{node="a",event="up"}', values: '0x7 1x20'}
-      - {series: 'redlock_acquire_seconds_count{outcome="no_quorum"}', values: '0x5 50 100 150x20'}
-      - {series: 'redlock_acquire_seconds_count{outcome="ok"}', values: '0x25'}
+      - {series: 'redlock_node_up{node="a"}', values: '1x20 0x10 1x60'}
+      - {series: 'redlock_node_events_total{node="a",event="up"}', values: '0x31 1x60'}
+      - {series: 'redlock_acquire_seconds_count{outcome="no_quorum"}', values: '0x20 10+10x10 110x60'}
+      - {series: 'redlock_acquire_seconds_count{outcome="ok"}', values: '0x92'}
     promql_expr_test:
-      - expr: *fired
-        eval_time: 20m
+      - expr: *firing
+        eval_time: 7m30s
+        exp_samples:
+          - {labels: '{alertname="RedlockNoQuorum"}', value: 1}
+      - expr: *firing
+        eval_time: 8m15s
+        exp_samples: []
+      - expr: *firing
+        eval_time: 10m15s
         exp_samples: []
 
   - name: frequent calls fail although the nodes appear healthy
