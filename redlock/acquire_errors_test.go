@@ -197,6 +197,33 @@ func TestWaiterLogsThatTheHolderHasOverwrittenItsLock(t *testing.T) {
 	})
 }
 
+// A set makes no attempts while it waits, so its last attempt may name a lock that has long been free.
+func TestErrorOfWaitingSetNamesTheLockThatStillBlocksIt(t *testing.T) {
+	forEachValue(t, embeddedNodes(3), []time.Duration{2 * sec, time.Minute}, func(fleet *client, wait time.Duration) {
+		c := fleet.newDirectClient()
+		c.setKey("stock", "100", 0)
+		holder := c.mustLock(c.Lock(background, "account"))
+		time.AfterFunc(sec, func() { c.unlock(holder) })
+		err := errOf(multilock.New(c.Locker, "account", "stock").Lock(background, redlock.Wait(wait)))
+		c.assertErrorContains(err, `(lock "stock")`, dataKeyAdvice)
+		c.deleteKey("stock")
+	})
+}
+
+// A Fair set makes no attempt at all, and waits at the free lock too if another set is ahead of it.
+func TestErrorOfSecondFairSetDoesNotNameAFreeLock(t *testing.T) {
+	embeddedNodes(3).run(t, func(fleet *client) {
+		c := fleet.newDirectClient()
+		holder := c.mustLock(c.Lock(background, "stock"))
+		set := multilock.New(c.Locker, "free", "stock")
+		go set.Lock(background, redlock.Fair(), redlock.Wait(3*sec))
+		time.Sleep(sec)
+		c.assertErrorContains(errOf(set.Lock(background, redlock.Fair(), redlock.Wait(sec))), `(lock "stock")`)
+		time.Sleep(2 * sec)
+		c.unlock(holder)
+	})
+}
+
 func TestDataKeyWarningsAreLimitedAndNeedNoRequest(t *testing.T) {
 	var log strings.Builder
 	modelNodes(1, redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil)))).run(t, func(c *client) {
@@ -248,6 +275,17 @@ func TestFallbackRecipeTellsAnotherKeyTypeFromAnOutage(t *testing.T) {
 		if !matchesBoth || errors.Is(err, redlock.ErrHeld) {
 			t.Errorf("got %v, want ErrWrongType and ErrNoQuorum", err)
 		}
+	}
+
+	longKey := "\x1b" + strings.Repeat("é", 1000)
+	for _, n := range fleet.Nodes() {
+		if err := n.Client().HSet(background, longKey, "client:1", 1).Err(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	message := fmt.Sprint(errOf(multilock.New(locker, "free", longKey).Lock(background)))
+	if !strings.Contains(message, `kind of value (key "\x1bé`) || strings.Contains(message, longKey[:300]) {
+		t.Errorf("got %q, want the key quoted and truncated", message)
 	}
 
 	fleet.Node(0).Kill()

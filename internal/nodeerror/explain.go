@@ -39,6 +39,22 @@ const wrongTypePrefix = "WRONGTYPE"
 // IsWrongType reports whether a server has refused a command because a key has another type.
 func IsWrongType(err error) bool { return lookUpServerError(err).prefix == wrongTypePrefix }
 
+// withQuotedKey quotes and truncates the key that acquireall.lua appends to a WRONGTYPE reply, because a key may have
+// 64 KiB and contain control characters. It returns any other error unchanged.
+func withQuotedKey(err error) error {
+	const endOfReply = "wrong kind of value"
+	reply, isBareReply := err.(ServerError)
+	if !isBareReply {
+		return err // The parentheses may contain advice.
+	}
+	start, key, hasKey := strings.Cut(reply.Error(), endOfReply+" (")
+	if !hasKey {
+		return err
+	}
+	key = strings.TrimSuffix(key, ")")
+	return &cutError{text: fmt.Sprintf("%s%s (key %.100q)", start, endOfReply, key), whole: err}
+}
+
 // knownServerError describes the Redis errors whose text begins with prefix, after any "ERR ".
 type knownServerError struct {
 	prefix string
@@ -133,7 +149,7 @@ func Explain(err error) (explained error, permanent bool) {
 		if errors.As(err, new(deniedInHandshake)) {
 			advice += "; " + BestEffortAdvice
 		}
-		return WithAdvice(err, advice), true
+		return WithAdvice(withQuotedKey(err), advice), true
 	}
 	var dnsErr *net.DNSError
 	switch {
