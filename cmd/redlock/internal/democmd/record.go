@@ -50,6 +50,7 @@ func (d *demo) recordAcquired(h lockAttempt) (timesAcquired int) {
 }
 
 // recordGaveUp records that Lock has failed. A nil error means that the end of the run interrupted the call.
+// The log lines omit the lock name, because the library's error includes it.
 func (d *demo) recordGaveUp(h lockAttempt, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -62,13 +63,13 @@ func (d *demo) recordGaveUp(h lockAttempt, err error) {
 		// Only the first failure of an outage is logged. The outage lasts until a worker gets a lock again.
 		if !d.outageLogged {
 			d.outageLogged = true
-			d.logfLocked(display.Red, "w%d failed to acquire %q after %s: %s",
-				h.Client, h, display.Duration(h.Return-h.Call), d.errorText(err))
+			d.logfLocked(display.Red, "w%d failed to acquire a lock after %s: %s",
+				h.Client, display.Duration(h.Return-h.Call), d.errorText(err))
 		}
 	case err != nil:
 		d.gaveUpOther++
 		if d.gaveUpOther == 1 {
-			d.logfLocked(display.Red, "w%d failed to acquire %q: %s", h.Client, h, d.errorText(err))
+			d.logfLocked(display.Red, "w%d failed to acquire a lock: %s", h.Client, d.errorText(err))
 		}
 	}
 }

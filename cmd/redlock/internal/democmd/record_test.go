@@ -73,7 +73,7 @@ func TestFailuresAreCounted(t *testing.T) {
 		var out strings.Builder
 		d.printSummary(&display.Page{Out: &out}, leftoverReport{})
 		clitest.AssertMatches(t, d.newPlainLogRenderer()()+out.String(),
-			`\A.*\n.* w1 failed to acquire "accounts" after 1.00s: redlock: no quorum\n.* w1 failed to acquire "accounts": EOF\n`+
+			`\A.*\n.* w1 failed to acquire a lock after 1.00s: redlock: no quorum\n.* w1 failed to acquire a lock: EOF\n`+
 				`.* recovered: w1 acquired "accounts" after a gap of 1.00s\n.* w1 lost "accounts": not renewed in time \(token 0\)\n\n`,
 			`^  failed calls  5 .*: 2 without quorum, 1 contended, 2 other errors\n  late releases 1 `, `^  lost locks    1 .*, 1 not renewed`)
 	})
