@@ -49,8 +49,9 @@ type Locker struct {
 // seconds is suitable for a job that runs every minute. The nodes enforce the window as a [redlock.MinHold], so it
 // applies even if this host goes down, and it may exceed the TTL.
 //
-// With gocron.LimitModeWait, a host requests a job's lock only when the job leaves the scheduler's queue. hold must also
-// cover the longest time that a job spends queued, or a busy host repeats a run that another host has finished.
+// With gocron.LimitModeWait, a host requests a job's lock only when the job leaves the scheduler's queue. hold must
+// then also cover the longest time that a job spends queued. Otherwise, a busy host repeats a run that another host has
+// finished.
 //
 // A gocron.DurationJob is scheduled relative to each host's start time, so every host runs it unless hold is close to
 // the job's interval, for example 55 s for a one-minute interval. If jobs have different intervals, configure a

@@ -65,8 +65,8 @@ func Join(members ...Member) *Set {
 // Permits creates a Set of n permits from a semaphore, where n is at most 100. The permits are acquired together or not
 // at all, and none are held while waiting. The request waits in the same queue as requests for single permits.
 //
-// Pass [redlock.Fair] when locking the Set. Otherwise, a request for 6 of 8 permits can starve on a busy semaphore, even
-// if the other jobs take only 1 to 3 s.
+// Pass [redlock.Fair] when locking the Set. Otherwise, a request for 6 of 8 permits can starve on a busy semaphore,
+// even if the other jobs take only 1 to 3 s.
 func Permits(semaphore *redlock.Semaphore, n int) *Set {
 	return &Set{semaphore: semaphore, permitCount: n}
 }

@@ -23,8 +23,8 @@ import (
 //   - If [Locker.Close] released the lock, Do returns the error from fn joined with [ErrClosed].
 //
 // If fn acquires another lock, [ErrHeld] or [ErrNoQuorum] may come from that nested call, after part of fn has run.
-// Calls that nest locks in opposite order deadlock, because both outer locks are renewed. To avoid this, acquire the
-// locks together with package multilock, which requires distinct names.
+// Two calls deadlock if each holds the lock that the other waits for, because renewal keeps both locks alive. To avoid
+// this, acquire the locks together with package multilock, which requires distinct names.
 //
 // If fn starts a goroutine that should wait for the same lock, pass it context.WithoutCancel of the context given to
 // Do, and do not wait for the goroutine inside fn. While the lock is held, an attempt to acquire it with a context

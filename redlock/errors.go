@@ -8,7 +8,8 @@ import (
 )
 
 // Errors returned by this package. Use [errors.Is] to check for them. The message of a failed acquisition includes
-// the lock name, quoted and truncated to 100 bytes, unless an argument is invalid or the Locker is closed.
+// the lock name, quoted and truncated to 100 bytes, so names should not contain secrets. Errors about an invalid
+// argument or a closed Locker may omit the name.
 var (
 	// ErrHeld indicates that another client holds the lock or is currently acquiring it. It is returned only when
 	// enough nodes responded to establish this.
@@ -23,11 +24,10 @@ var (
 	// released. Blocking calls wait for it to clear and return this error only if they time out. The error also matches
 	// ErrNoQuorum, or ErrHeld if the call had previously found the lock held.
 	ErrOverloaded = errs.ErrOverloaded
-	// ErrWrongType indicates that a node replied with WRONGTYPE, usually because the lock's key is not a string. The key
-	// may be a lock held by another library, such as Redisson or Symfony, or it may be application data. It is matched
-	// in addition to the call's result, which is ErrNoQuorum if too few other nodes voted. Check for ErrWrongType before
-	// treating ErrNoQuorum as an outage. If a majority of the nodes are down, a call may fail before the others reply,
-	// so the error may match only ErrNoQuorum.
+	// ErrWrongType indicates that a node replied with WRONGTYPE, usually because the lock's key is not a string. The
+	// key may be application data, or a lock held by another library, such as Redisson or Symfony. The error usually
+	// also matches ErrNoQuorum, so check for ErrWrongType before treating ErrNoQuorum as an outage. If a majority of
+	// the nodes are down or quarantined, such a key may go unnoticed.
 	ErrWrongType = errs.ErrWrongType
 	// ErrLost indicates that a previously held lock is no longer valid, because it expired or too few nodes still store
 	// its value. Another client may now hold the lock.

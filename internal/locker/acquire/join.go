@@ -17,7 +17,7 @@ import (
 const refusalsBeforeMovingOn = 4
 
 // lockAcrossLockers locks a set of names that belong to several Lockers (see multilock.Join). Each part has the
-// names of one Locker. names lists those of all parts.
+// names of one Locker, and names is the complete list.
 //
 // An outer call, which locks nothing itself, does the waiting and retrying. Each of its attempts makes one
 // inner call per part.

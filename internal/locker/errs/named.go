@@ -37,8 +37,8 @@ func Named(err error, subject Subject, name string, moreNames ...string) error {
 	return &namedError{detailedError: detailed, subject: subject, name: name, moreNames: moreNames}
 }
 
-// NamesAnyOf reports whether err includes a result of [Named] for one of names. Any other name may come from the cause
-// of a cancelled context, which can be the error of an unrelated call.
+// NamesAnyOf reports whether err includes a result of [Named] for one of names. The names must be compared, because err
+// may also include the cause of a cancelled context, which can be the error of an unrelated call.
 func NamesAnyOf(err error, names []string) bool {
 	named, ok := errors.AsType[*namedError](err)
 	return ok && slices.Contains(names, named.name)
