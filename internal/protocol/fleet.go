@@ -95,7 +95,7 @@ func WatchOf(req *Request) Watch {
 	return Watch{ExpectEpoch: req.Other != ""}
 }
 
-// CheckWrite is a request that changes nothing, but fails if the server would reject an acquisition with an error.
+// CheckWrite is a request that changes no lock, but fails if the server would reject an acquisition with an error.
 // The vote is Granted if the node votes.
 type CheckWrite struct {
 	// Key is the key of a lock, which may be held.

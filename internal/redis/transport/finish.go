@@ -108,7 +108,7 @@ func (w *worker) handleResultLocked(c *call, result wire.Result, now time.Time) 
 		reply = protocol.Reply{Vote: quorum.Unknown, Sent: true, Err: errServerChanged}
 	}
 	if reply.Vote == quorum.Granted && n.writeChecks.deniesTestLock(c.req) {
-		reply = n.writeChecks.failure
+		reply = n.writeChecks.failure // The vote is Unknown and counts as sent, so the caller still releases the key.
 	}
 	n.status.RecordReply(c.req, &reply, now)
 	entries := protocol.ExtendManyReplyOf(&reply).Entries
@@ -120,7 +120,7 @@ func (w *worker) handleResultLocked(c *call, result wire.Result, now time.Time) 
 		}
 	}
 	n.server.LearnLocked(c.req, &reply, result, now)
-	n.followWriteChecksLocked(c, &reply, now)
+	n.updateWriteChecksLocked(c, &reply, now)
 	n.ledger.Untrack(&c.record, c.req)
 	if protocol.IsRelease(c.req.Op) {
 		outcome := n.ledger.Answered(c.asAttempt(), &reply, n.facts.IsPermanent(&reply), now)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorumlock/redlock/internal/keyspace"
@@ -139,6 +140,7 @@ func New(client driver.Client, options Options) *Node {
 	n.paceAlarm.ring = n.handlePaceTimer
 	n.releaseAlarm.ring = n.handleReleaseTimer
 	n.writeChecks.alarm.ring = n.handleWriteCheckTimer
+	n.writeChecks.anyShardHasPermittedKey = new(atomic.Bool)
 	n.windowChanged.L = &n.mu
 	n.socketWrite.progress.L = &n.mu
 	n.patientCtx = driver.Patient(n.ctx)

@@ -176,7 +176,7 @@ func (w *worker) finishPass(calls []sentCall, began time.Time, err error) error 
 func (n *Node) batchContext(conn *upstream.Conn, calls []sentCall) context.Context {
 	servesProgram := func(sent sentCall) bool {
 		op := sent.Req.Op
-		return op != protocol.OpWatch && op != protocol.OpAdmit && op != protocol.OpCheckWrite && !wire.IsInfo(op)
+		return op != protocol.OpWatch && op != protocol.OpAdmit && !wire.IsInfo(op)
 	}
 	if !slices.ContainsFunc(calls, servesProgram) && conn.CanSkipHooks() {
 		return driver.WithoutHooks(n.patientCtx)

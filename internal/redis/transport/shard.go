@@ -66,6 +66,7 @@ func (r *Router) newShardLocked(client driver.Client, name string) *shard {
 	}
 	s.node = New(client, options)
 	s.node.onWake = r.onWake
+	s.node.writeChecks.anyShardHasPermittedKey = r.writeChecks.anyShardHasPermittedKey
 	// A fault of a new master is a failover, not a mistake in the setup; see upstream.Facts.IsPermanent.
 	hasWorked := r.facts.HasWorked()
 	for _, other := range r.shards {
@@ -91,6 +92,9 @@ func (r *Router) reportStatus(s *shard, err error) {
 		isNews = r.recordShardStatusLocked(s, err)
 	}
 	r.shardsMu.Unlock()
+	if err == nil && r.Node.rejectsWrites() {
+		return // The embedded Node is still down, and will report its own recovery.
+	}
 	if isNews && r.options.OnStatusChange != nil {
 		r.options.OnStatusChange(r.Addr(), err)
 	}

@@ -2,6 +2,7 @@ package transport
 
 import (
 	"errors"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorumlock/redlock/internal/keyspace"
@@ -13,7 +14,7 @@ import (
 // A server may pass every handshake and periodic check, and still reject all locks: its memory or disk is full, it has
 // too few replicas, or the user lacks a permission. An error for one request does not prove that, because it may concern
 // only one key. So the Node follows such an error with a write check, and reports itself as down while those checks
-// fail (R7). Only the report changes. All requests are still sent, since renewals and releases may succeed.
+// fail (R7). All requests are still sent, since renewals and releases may succeed.
 
 // writeCheckInterval is the shortest time between two write checks.
 const writeCheckInterval = time.Second
@@ -22,10 +23,14 @@ const writeCheckInterval = time.Second
 type writeChecks struct {
 	// alarm runs for one interval after each check.
 	alarm alarm
+	// hasUncheckedError is true if a lock request has been rejected since the latest check was sent.
+	hasUncheckedError bool
 	// key is the key for the next check.
 	key string
 	// permittedKey is the key of one of the application's locks on which the server has voted, or "".
 	permittedKey string
+	// anyShardHasPermittedKey is shared by all Nodes of a Router. It is true once any of them has a permittedKey.
+	anyShardHasPermittedKey *atomic.Bool
 	// failure is the reply to the latest check if that has failed. Otherwise its Err is nil.
 	failure protocol.Reply
 }
@@ -34,10 +39,14 @@ func (w *writeChecks) isFailing() bool { return w.failure.Err != nil }
 
 // recordVote records that the server has voted on a key, which shows that the user may access the key.
 func (w *writeChecks) recordVote(key string) {
-	if w.permittedKey != "" && !w.isFailing() || keyspace.IsProbeKey(key) {
+	if w.permittedKey != "" && !w.isFailing() {
+		return
+	}
+	if keyspace.IsProbeKey(key) {
 		return
 	}
 	w.permittedKey = key
+	w.anyShardHasPermittedKey.Store(true)
 	if nodeerror.IsPermissionDenied(w.failure.Err) {
 		w.key = key
 	}
@@ -45,10 +54,25 @@ func (w *writeChecks) recordVote(key string) {
 
 // recordError chooses the key for the next check after the server has answered a request for key with err.
 func (w *writeChecks) recordError(key string, err error) {
-	w.key = key
-	// One forbidden lock name says nothing about the node, as long as the user may still access another.
-	if nodeerror.IsPermissionDenied(err) && w.permittedKey != "" {
+	w.hasUncheckedError = true
+	switch {
+	case w.isFailing():
+		// Another key might pass while the fault lasts, such as the test lock of Ready or a key on another server.
+	case nodeerror.IsPermissionDenied(err) && w.permittedKey != "":
+		// One forbidden lock name says nothing about the node, as long as the user may still access another.
 		w.key = w.permittedKey
+	default:
+		w.key = key
+	}
+}
+
+// recordResult records the reply to a check.
+func (w *writeChecks) recordResult(reply *protocol.Reply) {
+	w.failure = protocol.Reply{}
+	// The locks that work may all be on other shards, so that this shard could check only the forbidden name.
+	isOnlyOneName := nodeerror.IsPermissionDenied(reply.Err) && w.permittedKey == "" && w.anyShardHasPermittedKey.Load()
+	if isRejection(reply.Err) && !isOnlyOneName {
+		w.failure = *reply
 	}
 }
 
@@ -59,49 +83,57 @@ func (w *writeChecks) deniesTestLock(req *protocol.Request) bool {
 		nodeerror.IsPermissionDenied(w.failure.Err)
 }
 
-// followWriteChecksLocked records the reply to a call, and sends a write check if one is due.
-func (n *Node) followWriteChecksLocked(c *call, reply *protocol.Reply, now time.Time) {
+// updateWriteChecksLocked records the reply to a call, and sends a write check if one is due.
+func (n *Node) updateWriteChecksLocked(c *call, reply *protocol.Reply, now time.Time) {
 	checks := &n.writeChecks
-	needsCheck := false
 	switch {
 	case nodeerror.IsSessionFault(reply.Err):
-		// A new connection follows, and this reply says nothing about the server that it reaches.
-	case c.req.Op == protocol.OpCheckWrite && isRejection(reply.Err):
-		checks.failure = *reply
-		n.status.RecordWriteCheck(reply.Err)
+		// The Node reconnects, possibly to another server, about which this reply says nothing.
 	case c.req.Op == protocol.OpCheckWrite:
-		checks.failure = protocol.Reply{}
-		n.status.RecordWriteCheck(nil)
-	case !c.isForLock():
-	case isRejection(reply.Err):
+		checks.recordResult(reply)
+		n.status.RecordWriteCheck(checks.failure.Err, now)
+	case c.isForLock() && isRejection(reply.Err):
 		checks.recordError(firstKeyOf(c.req), reply.Err)
-		needsCheck = true
-	case reply.Vote != quorum.Unknown:
+	case c.isForLock() && reply.Vote != quorum.Unknown:
 		checks.recordVote(firstKeyOf(c.req))
 	}
-	if (needsCheck || checks.isFailing()) && !checks.alarm.isRunning {
-		n.sendWriteCheckLocked(now)
-	}
+	n.sendWriteCheckIfDueLocked(now)
 }
 
-// isRejection reports whether a reply has an error whose end only a write check would show. Other reasons for not voting
-// belong to the restart guard, and so are followed by the periodic check.
+// isRejection reports whether err is an error reply from the server, or reports an eviction without the restart guard.
+// The periodic check would not notice when either ends. It does for all other reasons why a node does not vote.
 func isRejection(err error) bool {
-	return err == nodeerror.ErrEvictsUnguarded || err != nil && errors.As(err, new(nodeerror.ServerError))
+	if err == nil {
+		return false
+	}
+	return err == nodeerror.ErrEvictsUnguarded || errors.As(err, new(nodeerror.ServerError))
 }
 
-func (n *Node) sendWriteCheckLocked(now time.Time) {
-	n.writeChecks.alarm.ringBy(now.Add(writeCheckInterval))
-	n.submitInternalLocked(protocol.CheckWrite{Key: n.writeChecks.key}.Request())
+func (n *Node) sendWriteCheckIfDueLocked(now time.Time) {
+	checks := &n.writeChecks
+	isNeeded := checks.hasUncheckedError || checks.isFailing() || n.status.RejectsWrites()
+	if !isNeeded || checks.alarm.isRunning {
+		return
+	}
+	checks.hasUncheckedError = false
+	checks.alarm.ringBy(now.Add(writeCheckInterval))
+	n.submitInternalLocked(protocol.CheckWrite{Key: checks.key}.Request())
 }
 
-// handleWriteCheckTimer repeats a check that has failed, so that the Node notices a recovery even if it is idle.
+// handleWriteCheckTimer sends the next check if one is needed, so that the Node notices a recovery even if it is idle.
 func (n *Node) handleWriteCheckTimer() {
 	n.mu.Lock()
 	defer n.unlockAndRunCallbacks()
 	n.writeChecks.alarm.isRunning = false
 	isResting := n.onWake != nil
-	if n.writeChecks.isFailing() && !n.closed && !isResting {
-		n.sendWriteCheckLocked(time.Now())
+	if !n.closed && !isResting {
+		n.sendWriteCheckIfDueLocked(time.Now())
 	}
+}
+
+// rejectsWrites reports whether the Node is down because of its write checks.
+func (n *Node) rejectsWrites() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.status.RejectsWrites()
 }

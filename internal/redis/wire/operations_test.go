@@ -52,6 +52,7 @@ func TestParseCommand(t *testing.T) {
 		{protocol.Request{Op: protocol.OpVouch, Other: "id", Token: 7, Value: "9"}, ""},
 		{protocol.Request{Op: protocol.OpSetMaxTTL, TTL: time.Second}, ""},
 		{protocol.Request{Op: protocol.OpWatch, Other: "1"}, ""},
+		{protocol.CheckWrite{Key: "k"}.Request(), ""},
 	} {
 		requests := []protocol.Request{c.req}
 		if TakesSeveralLocks(c.req.Op) {
@@ -78,7 +79,7 @@ func requireRoundTrip(t *testing.T, rules protocol.Rules, requests []protocol.Re
 	command := encode(rules, requests, bySource)
 	c, ok := ParseCommand(command)
 	require.Equal(t, op.String(), fmt.Sprint(ok, c.Op, c.Requests), fmt.Sprint(true, op, requests))
-	if slices.Contains([]protocol.Op{protocol.OpAcquire, protocol.OpAcquireAll, protocol.OpExtend, protocol.OpResume, protocol.OpPass, protocol.OpPoll}, op) {
+	if slices.Contains([]protocol.Op{protocol.OpAcquire, protocol.OpAcquireAll, protocol.OpExtend, protocol.OpResume, protocol.OpPass, protocol.OpPoll, protocol.OpCheckWrite}, op) {
 		require.Equal(t, op.String()+": rules", c.Rules, rules)
 	}
 	var words []string
@@ -97,7 +98,7 @@ func TestReplies(t *testing.T) {
 	list := func(parts ...any) any { return parts }
 	const no, one, two, three = int64(0), int64(1), int64(2), int64(3)
 	grants := []protocol.Op{protocol.OpAcquire, protocol.OpAcquireAll, protocol.OpResume}
-	yesOrNo := slices.Concat(grants, []protocol.Op{protocol.OpRelease, protocol.OpFence, protocol.OpForce, protocol.OpLeave, protocol.OpLeaveSlots, protocol.OpEcho, protocol.OpRelay, protocol.OpPass, protocol.OpExpire, protocol.OpSettle, protocol.OpVouch, protocol.OpSetMaxTTL})
+	yesOrNo := slices.Concat(grants, []protocol.Op{protocol.OpRelease, protocol.OpFence, protocol.OpForce, protocol.OpLeave, protocol.OpLeaveSlots, protocol.OpEcho, protocol.OpRelay, protocol.OpPass, protocol.OpExpire, protocol.OpSettle, protocol.OpVouch, protocol.OpSetMaxTTL, protocol.OpCheckWrite})
 	every := slices.Concat(yesOrNo, []protocol.Op{protocol.OpWatch, protocol.OpExtend, protocol.OpInspect, protocol.OpMark, protocol.OpSurvey, protocol.OpEnter, protocol.OpSlots, protocol.OpScan, protocol.OpPoll})
 	for _, c := range []struct {
 		result     any

@@ -339,7 +339,6 @@ func (s *Server) vouch(rules *node.Rules, req protocol.Vouch) any {
 	return resultYes
 }
 
-// watch answers a client's periodic status check.
 // checkWrite only asks the guard, because the model has neither a memory limit nor permissions.
 func (s *Server) checkWrite(rules *node.Rules) any {
 	if abstention, _ := s.checkGuard(rules); abstention != nil {
@@ -348,6 +347,7 @@ func (s *Server) checkWrite(rules *node.Rules) any {
 	return resultYes
 }
 
+// watch answers a client's periodic status check.
 func (s *Server) watch(rules *node.Rules, req protocol.Watch) any {
 	abstention, _ := s.checkVote(rules.N)
 	switch {

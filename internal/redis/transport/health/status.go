@@ -21,6 +21,14 @@ const quietTimeToRecover = time.Second
 // catch-up after a quarantine.
 const transitionLimit = 5 * time.Second
 
+// longestCheckGap is the longest time between two periodic checks that count as consecutive. After a longer gap, as in a
+// suspended process, nothing is known about the time in between. Behind Sentinel the gap itself makes a master abstain.
+const longestCheckGap = 2500 * time.Millisecond
+
+// relapseTime keeps the status of a server at its memory limit from flapping. If the server rejects writes again within
+// this time, it stays down until it has passed all write checks for as long.
+const relapseTime = 30 * time.Second
+
 // StatusReporter decides when the user is told that a node has stopped voting, why, and that it votes again. Thousands
 // of requests may meet one fault, so it passes on only the changes.
 //
@@ -37,12 +45,18 @@ type StatusReporter struct {
 	downCauses []string
 	// sessionFaultAt is when a reply last had a session fault.
 	sessionFaultAt time.Time
-	// rejectsWrites is true if the latest write check has failed.
+	// rejectsWrites is true while the node is down because of its write checks.
 	rejectsWrites bool
+	// writeCheckFailedAt is when a write check last failed.
+	writeCheckFailedAt time.Time
+	// hasRelapsed is true if the server began to reject writes within relapseTime of an earlier failed check.
+	hasRelapsed bool
 	// abstention is the reported reason why the node does not vote although it is up, or nil.
 	abstention error
 	// abstainsSince is when the periodic checks began to find that the node does not vote. It is zero while it votes.
 	abstainsSince time.Time
+	// checkedAt is the time of the latest periodic check.
+	checkedAt time.Time
 }
 
 // RecordDown records why the node is down. The first cause is always reported. A later one is reported once, and
@@ -62,6 +76,9 @@ func (r *StatusReporter) RecordDown(cause error) {
 // recordUp records that the node is up, unless it rejects writes. abstention is the reason why it does not vote, or nil.
 func (r *StatusReporter) recordUp(abstention error) {
 	r.abstention = abstention
+	if abstention == nil {
+		r.abstainsSince = time.Time{}
+	}
 	if r.rejectsWrites {
 		return
 	}
@@ -69,14 +86,24 @@ func (r *StatusReporter) recordUp(abstention error) {
 	r.Report(abstention)
 }
 
-// RecordWriteCheck records the error of a write check, or nil. After a check that has passed, the node is up as soon as
-// it has answered that batch.
-func (r *StatusReporter) RecordWriteCheck(err error) {
-	r.rejectsWrites = err != nil && abstentionOf(err) == nil // RecordReply reports an abstention.
-	if r.rejectsWrites {
-		r.RecordDown(err)
+// RecordWriteCheck records the error of a write check, or nil. It reports only failures. A recovery is reported by the
+// RecordAnsweredBatch that follows, and an abstention by RecordReply.
+func (r *StatusReporter) RecordWriteCheck(err error, now time.Time) {
+	hasFailedRecently := now.Sub(r.writeCheckFailedAt) < relapseTime
+	if err == nil || abstentionOf(err) != nil {
+		r.rejectsWrites = r.hasRelapsed && hasFailedRecently
+		return
 	}
+	if !r.rejectsWrites {
+		r.hasRelapsed = hasFailedRecently
+	}
+	r.rejectsWrites = true
+	r.writeCheckFailedAt = now
+	r.RecordDown(err)
 }
+
+// RejectsWrites reports whether the node is down because of its write checks. Only a further check can end that.
+func (r *StatusReporter) RejectsWrites() bool { return r.rejectsWrites }
 
 // RecordSessionFault records that the node is down with an error that reconnecting may resolve.
 func (r *StatusReporter) RecordSessionFault(cause error, now time.Time) {
@@ -107,27 +134,38 @@ func (r *StatusReporter) RecordReply(req *protocol.Request, reply *protocol.Repl
 // A node that is down stays so: a server that refuses all writes passes the check.
 func (r *StatusReporter) RecordCheck(abstention error, now time.Time) {
 	reason := abstentionOf(abstention)
-	switch {
-	case abstention == nil:
-		r.abstainsSince = time.Time{}
-	case r.abstainsSince.IsZero():
-		r.abstainsSince = now
-	case now.Sub(r.abstainsSince) >= transitionLimit:
-		reason = reasonAfterDown(abstention)
+	if r.measureAbstention(abstention != nil, now) >= transitionLimit {
+		reason = reasonIncludingTransitions(abstention)
 	}
 	switch {
 	case r.isDown():
-		r.abstention = reasonAfterDown(abstention)
-	case reason != nil && r.abstention == nil:
+		r.abstention = reasonIncludingTransitions(abstention)
+	case reason != nil && (r.abstention == nil || isQuarantine(reason) != isQuarantine(r.abstention)):
 		r.recordUp(reason)
 	case abstention == nil && r.abstention != nil:
 		r.recordUp(nil)
 	}
 }
 
+// measureAbstention records a periodic check, and returns for how long consecutive checks have found the node abstaining.
+func (r *StatusReporter) measureAbstention(abstains bool, now time.Time) time.Duration {
+	followsGap := now.Sub(r.checkedAt) > longestCheckGap
+	r.checkedAt = now
+	if !abstains {
+		r.abstainsSince = time.Time{}
+		return 0
+	}
+	if r.abstainsSince.IsZero() || followsGap {
+		r.abstainsSince = now
+	}
+	return now.Sub(r.abstainsSince)
+}
+
 // RecordReconnect records that a node which was down has passed a handshake. abstention is the reason why it does not
 // vote, or nil.
-func (r *StatusReporter) RecordReconnect(abstention error) { r.recordUp(reasonAfterDown(abstention)) }
+func (r *StatusReporter) RecordReconnect(abstention error) {
+	r.recordUp(reasonIncludingTransitions(abstention))
+}
 
 // RecordAnsweredBatch records that the server has answered a whole batch. A node that is down counts as up again if it
 // has had no session fault for a second. This lets a node recover even if it receives no lock requests.
@@ -142,20 +180,22 @@ func (r *StatusReporter) IsVoting() bool { return !r.isDown() && r.abstention ==
 
 func (r *StatusReporter) isDown() bool { return len(r.downCauses) > 0 }
 
+func isQuarantine(err error) bool { return errors.Is(err, nodeerror.ErrQuarantine) }
+
 // abstentionOf returns the reason to report if the error of a reply says that the node declines to vote.
 func abstentionOf(err error) error {
 	switch {
 	case err == nodeerror.ErrNoValidEpoch:
 		return nodeerror.ErrDataLost
-	case errors.Is(err, nodeerror.ErrQuarantine), errors.Is(err, nodeerror.ErrLayout), err == nodeerror.ErrEvictsUnguarded:
+	case isQuarantine(err), errors.Is(err, nodeerror.ErrLayout), err == nodeerror.ErrEvictsUnguarded:
 		return err
 	}
 	return nil
 }
 
-// reasonAfterDown is like abstentionOf for a node that was down. Such a node must not be reported as voting while it
-// catches up, although that short step is not worth a report by itself.
-func reasonAfterDown(abstention error) error {
+// reasonIncludingTransitions is like abstentionOf, but also returns a reason for a step that is normally too short to be
+// reported, such as the catch-up. A node that was down must not be reported as voting during such a step.
+func reasonIncludingTransitions(abstention error) error {
 	if abstention == nil {
 		return nil
 	}

@@ -1,5 +1,6 @@
 -- This script runs the commands of an acquisition in forms that change nothing. It fails with the server's error if
 -- the server would reject an acquisition, for example because its memory is full or the user lacks a permission (R7).
+-- Only guard may write, and only to the restart guard's own records, as it does in the periodic check.
 --
 -- KEYS[1]     the key of a lock, which may exist and may have any type
 -- KEYS[2…3]   the epoch and the counters, with guard or fencing
@@ -10,6 +11,7 @@
 -- Result      1, or the abstention that guard returns
 
 local key = KEYS[1]
+-- No key expires while a script runs, so the condition of SET is never met.
 local is_missing = redis.call('PTTL', key) == -2
 local unmet_condition = is_missing and 'XX' or 'NX'
 -- A server checks its memory only for the first write of a script, so SET must come first.
