@@ -76,12 +76,14 @@ const (
 	// action.
 	//
 	// A node that rejects writes, for example with OOM, MISCONF, NOREPLICAS or NOPERM, is reported after it has rejected a
-	// lock request. It still receives all requests, including renewals and releases.
+	// lock request. It still receives all requests, including renewals and releases. If it rejects writes again within
+	// 30 seconds, as a server at its memory limit does, it stays down until it has accepted them for 30 seconds.
 	NodeDown EventKind = event.NodeDown
 	// NodeQuarantined is emitted when a node is reachable but is not voting, either because it may have lost locks or
 	// because one of its replicas has disconnected and may have been promoted by Sentinel. Err contains the reason and,
 	// if known, the duration. The event is emitted when the quarantine first causes a request to be refused, when the
-	// node reconnects after being down, or when its catch-up after a quarantine has been blocked for five seconds.
+	// node reconnects after being down, or when it has waited five seconds for its catch-up after a quarantine or for a
+	// replica's confirmation.
 	NodeQuarantined EventKind = event.NodeQuarantined
 	// NodeMayEvict is emitted when a node has an eviction policy, which means that it will stop voting when its memory
 	// is full. Err identifies the policy and suggests a remedy. The event is emitted when the Locker first connects and

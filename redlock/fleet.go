@@ -103,9 +103,12 @@ func (l *Locker) SetMaxTTL(ctx context.Context, d time.Duration) (changed bool, 
 // "redlock:ready:" (after the key prefix), and the Redis user must have access to these keys. Ready does not queue
 // behind other calls or emit lock events.
 //
-// Without [WithKeyPrefix], Ready cannot know which keys the application uses. If the ACL denies those keys, Ready fails
-// only after a lock request has been denied. It then fails until the ACL permits that lock, or another one is granted.
-// One forbidden name does not affect Ready in an application whose other locks work.
+// Ready does not detect a missing permission that only releases, renewals or waiting need, such as DEL or PEXPIRE. Those
+// operations then fail with an error that lists the required permissions. `redlock doctor` checks all of them.
+//
+// Without [WithKeyPrefix], the ACL may permit the test lock and still deny the application's keys. Ready then succeeds
+// until the first lock request is denied, and fails from then on, until the ACL permits that lock or the Locker acquires
+// another. Once the Locker has acquired a lock, a request for a forbidden name no longer affects Ready.
 //
 // Like any other lock request, Ready starts the quarantine of new nodes, so if you use [Locker.Bootstrap], call it
 // before Ready.

@@ -67,6 +67,7 @@ func (r reason) check(t *testing.T, command string) {
 		return app.reports(r.event, r.cause)
 	})
 	if !r.endsByItself {
+		_ = app.ready() // A readiness probe must not clear the fault.
 		time.Sleep(idleTime)
 	}
 	require.ErrorContains(t, app.ready(), r.causeInReady())

@@ -126,6 +126,10 @@ var reasons = map[string]reason{
 		deploy: masterWithURLOption("guard=off"), fail: evictKey, repair: commands("CONFIG SET maxmemory-policy noeviction"),
 		finding: "cannot vote after an eviction", event: redlock.NodeDown, cause: "has evicted keys",
 	},
+	"evicted keys with the witness guard": {
+		deploy: serviceWithWitness, fail: evictKey, repair: commands("CONFIG SET maxmemory-policy noeviction"),
+		finding: "keys have been evicted", event: redlock.NodeDown, cause: "has evicted keys",
+	},
 	"the witness may be evicted": {
 		deploy:  serviceWithWitness,
 		fail:    commands("CONFIG SET maxmemory 100000000", "CONFIG SET maxmemory-policy allkeys-lru"),
