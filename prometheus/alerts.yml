@@ -2,19 +2,25 @@
 # assume the default TTL and MaxTTL of 10 s and a scrape interval of at most one minute. See
 # docs/operations.md#monitoring.
 groups:
+  # If you raise MaxTTL, set "for" in RedlockNodeQuarantined, RedlockNodeDown and RedlockQuorumAtRisk to at least twice
+  # the quarantine duration (MaxTTL plus up to 24.5 s on Redis Cluster). Otherwise routine restarts trigger them.
   - name: redlock-availability
     rules:
       # The first clause uses the state of the nodes, because blocked calls are not counted until they return. The
-      # second clause covers calls that have been failing for minutes although the nodes appear healthy. A rate stays
-      # above zero after an outage, so that clause also requires evidence that the outage continues: either a call has
-      # failed since the previous scrape, or every recent call has failed and no node has recovered.
+      # second clause covers calls that were already failing three minutes ago, even if the nodes appear healthy. A rate
+      # stays above zero after an outage, so the second clause also requires evidence that the outage continues:
+      #   - With frequent calls, a process that is still running has had a failure since the previous scrape.
+      #   - With rare calls, every recent call has failed and no node has recovered.
       - alert: RedlockNoQuorum
         expr: |
           min by (job) (avg by (job, instance) (redlock_node_up)) <= 0.5
           or (
             sum by (job) (rate(redlock_acquire_seconds_count{outcome="no_quorum"}[3m] offset 3m)) > 0
             and (
-              sum by (job) (irate(redlock_acquire_seconds_count{outcome="no_quorum"}[3m])) > 0
+              sum by (job) (
+                irate(redlock_acquire_seconds_count{outcome="no_quorum"}[3m])
+                and redlock_acquire_seconds_count{outcome="no_quorum"}
+              ) > 0
               or (
                 sum by (job) (rate(redlock_acquire_seconds_count{outcome="no_quorum"}[3m])) > 0
                 unless sum by (job) (rate(redlock_acquire_seconds_count{outcome!="no_quorum"}[3m])) > 0
@@ -28,14 +34,14 @@ groups:
         annotations:
           summary: "Lock calls are blocked or failing with ErrNoQuorum."
           description: >-
-            At least one client cannot get votes from a majority of the nodes. Run redlock doctor.
+            At least one client cannot get votes from a majority of the nodes. Run redlock doctor from its network.
           runbook_url: https://github.com/quorumlock/redlock/blob/main/docs/operations.md#non-voting-nodes
 
-      # This rule assumes that each process uses a single set of nodes, without groups. It has one alert for each failed
-      # node, so that the outages of a rolling restart do not add up and many processes do not multiply the alert.
+      # This rule assumes that each process uses a single set of nodes, without groups. Each failed node has its own
+      # alert, so that the outages of a rolling restart do not add up.
       - alert: RedlockQuorumAtRisk
         expr: |
-          count by (job, node) (
+          count by (job, instance, node) (
             redlock_node_up == 0
             and on (job, instance)
             sum by (job, instance) (redlock_node_up) - 1 <= count by (job, instance) (redlock_node_up) / 2
@@ -44,7 +50,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "Node {{ $labels.node }} is not voting, and no redundancy is left."
+          summary: "Node {{ $labels.node }} is not voting, and {{ $labels.instance }} has no redundancy left."
           description: >-
             The quorum is already lost, or will be lost if one more node fails. Restore the non-voting nodes.
           runbook_url: https://github.com/quorumlock/redlock/blob/main/docs/operations.md#non-voting-nodes
@@ -62,19 +68,20 @@ groups:
           runbook_url: https://github.com/quorumlock/redlock/blob/main/docs/operations.md#non-voting-nodes
 
       # Each recovery resets "for" in the other rules, so this rule covers a node that recovers more often than every
-      # five minutes. It uses changes() because every Locker in a process counts the same recovery, and the median of
-      # the running processes because one client may have a bad connection. The ALERTS clause keeps the alert from
-      # flapping at the threshold.
+      # five minutes. It counts changes() because every Locker in a process reports the same recovery, and subtracts
+      # resets() because restarting a process also changes the counter. It takes the median of the running processes
+      # because one client may have a bad connection. The subquery keeps the alert firing between recoveries and during
+      # a deployment.
       - alert: RedlockNodeFlapping
         expr: |
           max by (job, node) (changes(redlock_node_events_total{event="up"}[6m])) > 0
-          and on (job, node) (
+          and max_over_time(
             quantile by (job, node) (
               0.5,
-              changes(redlock_node_events_total{event="up"}[15m]) and on (job, instance, node) redlock_node_up
-            ) >= 4
-            or ALERTS{alertname="RedlockNodeFlapping", alertstate="firing"}
-          )
+              changes(redlock_node_events_total{event="up"}[15m]) - resets(redlock_node_events_total{event="up"}[15m])
+              and on (job, instance, node) redlock_node_up
+            )[6m:30s]
+          ) >= 4
         labels:
           severity: warning
         annotations:
@@ -84,8 +91,7 @@ groups:
             problems.
           runbook_url: https://github.com/quorumlock/redlock/blob/main/docs/operations.md#non-voting-nodes
 
-      # If you raise MaxTTL, set "for" to at least twice the quarantine duration (MaxTTL plus up to 24.5 s on Redis
-      # Cluster).
+      # Older versions of the prometheus module do not export this gauge. RedlockNodeDown still covers their quarantines.
       - alert: RedlockNodeQuarantined
         expr: max by (job, node) (redlock_node_quarantined) == 1
         for: 2m

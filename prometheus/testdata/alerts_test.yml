@@ -246,7 +246,7 @@ tests:
         eval_time: 5m
         exp_samples:
           - {labels: '{alertname="RedlockNodeDown"}', value: 1}
-          - {labels: '{alertname="RedlockQuorumAtRisk"}', value: 1}
+          - {labels: '{alertname="RedlockQuorumAtRisk"}', value: 3}
 
   - name: many processes with five Lockers each report one restart
     interval: 1m
