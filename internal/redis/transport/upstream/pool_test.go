@@ -2,7 +2,9 @@ package upstream
 
 import (
 	"io"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/quorumlock/redlock/internal/protocol"
@@ -69,10 +71,33 @@ func TestPooledNodeDoesNotReturnToTheOldMaster(t *testing.T) {
 	})
 }
 
+// warningLog records the calls of OnReplicas. A handshake and its look may call it concurrently, and in either order.
+type warningLog struct {
+	mu   sync.Mutex
+	errs []error
+}
+
+func (l *warningLog) add(_ string, err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.errs = append(l.errs, err)
+}
+
+// requireOnly checks that there was each of these warnings once, and no other.
+func (l *warningLog) requireOnly(t *testing.T, want ...error) {
+	t.Helper()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	byText := func(a, b error) int { return strings.Compare(a.Error(), b.Error()) }
+	slices.SortFunc(l.errs, byText)
+	slices.SortFunc(want, byText)
+	requireSliceEqual(t, "warnings", l.errs, want)
+}
+
 // newWarnedFixture returns a pooled node with the restart guard, which is connected to master "a", and its warnings.
-func newWarnedFixture(t *testing.T, address *fakeClient) (f *fixture, warnings *[]error) {
-	warnings = new([]error)
-	options := Options{Rules: guarded, OnReplicas: func(_ string, err error) { *warnings = append(*warnings, err) }}
+func newWarnedFixture(t *testing.T, address *fakeClient) (f *fixture, warnings *warningLog) {
+	warnings = new(warningLog)
+	options := Options{Rules: guarded, OnReplicas: warnings.add}
 	f = newFixture(t, config{options: options, target: driver.Target{Pooled: true}, address: address}, newReplicatedMaster())
 	f.mustConnect()
 	return f, warnings
@@ -92,7 +117,7 @@ func TestPooledNodeFollowsOnlyItsOwnAddress(t *testing.T) {
 			f, warnings := newWarnedFixture(t, address)
 			f.runChecks(2 * routineLookInterval)
 			f.requireReconnects( /* none */ )
-			requireSliceEqual(t, "warnings", *warnings, []error{errHasReplicas, errHasReplicasAndCannotFollow})
+			warnings.requireOnly(t, errHasReplicas, errHasReplicasAndCannotFollow)
 
 			address.routeTo(newReplicatedMaster(), newMaster("unrelated"))
 			f.runChecks(2 * routineLookInterval)
@@ -103,14 +128,14 @@ func TestPooledNodeFollowsOnlyItsOwnAddress(t *testing.T) {
 
 func TestPooledNodeWarnsIfItsAddressSwitchedBeforeItConnected(t *testing.T) {
 	runInBubble(t, "the old master has only a backlog", func(t *testing.T) {
-		var warnings []error
-		options := Options{Rules: guarded, OnReplicas: func(_ string, err error) { warnings = append(warnings, err) }}
+		var warnings warningLog
+		options := Options{Rules: guarded, OnReplicas: warnings.add}
 		address := &fakeClient{route: []*fakeRedis{newPromotedReplica()}}
 		oldMaster := newMaster("a").withReply("info replication", "role:master\nmaster_replid:a\nrepl_backlog_active:1\n")
 		f := newFixture(t, config{options: options, target: driver.Target{Pooled: true}, address: address}, oldMaster)
 		f.mustConnect()
 		f.runChecks(2 * routineLookInterval)
-		requireSliceEqual(t, "warnings", warnings, []error{errHasReplicasAndCannotFollow})
+		warnings.requireOnly(t, errHasReplicasAndCannotFollow)
 	})
 }
 
@@ -119,7 +144,7 @@ func TestOneFailedLookCausesNoWarning(t *testing.T) {
 		unreachable := newMaster("a").withReply("info server", io.EOF)
 		f, warnings := newWarnedFixture(t, &fakeClient{route: []*fakeRedis{unreachable, newReplicatedMaster()}})
 		f.runChecks(2 * routineLookInterval)
-		requireSliceEqual(t, "warnings", *warnings, []error{errHasReplicas})
+		warnings.requireOnly(t, errHasReplicas)
 	})
 }
 
@@ -130,7 +155,7 @@ func TestWarningIsRepeatedWhenTheClientStopsBypassingItsPool(t *testing.T) {
 		address.cannotBeUsed = true
 		f.deliverReply(protocol.OpReadReplication, infoWithReplica)
 		f.deliverReply(protocol.OpReadReplication, infoWithReplica)
-		requireSliceEqual(t, "warnings", *warnings, []error{errHasReplicas, errHasReplicasAndCannotFollow})
+		warnings.requireOnly(t, errHasReplicas, errHasReplicasAndCannotFollow)
 	})
 }
 
