@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/prometheus/client_golang v1.25.0
-	github.com/quorumlock/redlock v0.0.0-20270103042243-24652c18533d
+	github.com/quorumlock/redlock v0.0.0-20270103071816-6d2c9d5ea26f
 )
 
 require (

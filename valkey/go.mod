@@ -3,7 +3,7 @@ module github.com/quorumlock/redlock/valkey
 go 1.26.0
 
 require (
-	github.com/quorumlock/redlock v0.0.0-20270103042243-24652c18533d
+	github.com/quorumlock/redlock v0.0.0-20270103071816-6d2c9d5ea26f
 	github.com/valkey-io/valkey-go v1.0.80
 )
 
