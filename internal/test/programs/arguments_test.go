@@ -100,6 +100,7 @@ var retentionCases = map[string]func(*retentionFixture){
 		f.mustKeep(f.locker.Semaphore("name", 2).TryDo(f.Context(), workFor(0), f.trackedLockOptions()...))
 	},
 	"redlock.Meta":          func(f *retentionFixture) { f.mustKeep(redlock.Meta(f.track("text"))) },
+	"redlock.WithMeta":      func(f *retentionFixture) { f.mustKeep(redlock.WithMeta(f.track("text"))) },
 	"redlock.WithKeyPrefix": func(f *retentionFixture) { f.mustKeep(redlock.WithKeyPrefix(f.track("text"))) },
 	"redlock.WithNamespace": func(f *retentionFixture) { f.mustKeep(redlock.WithNamespace(f.track("text"))) },
 	"redlock.WithNodeNames": func(f *retentionFixture) { f.mustKeep(redlock.WithNodeNames(f.trackAll("a", "b")...)) },
