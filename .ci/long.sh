@@ -18,6 +18,16 @@ long_packages() {
 
 long_test() { go -C "$1" test -count=1 -timeout 55m "${@:2}"; }
 
+# long_test_as_root builds a package's tests as the current user, and runs them as root. It passes the variables as
+# arguments of env, because sudo-rs ignores -E, and the long tests would then be skipped.
+long_test_as_root() {
+	local name command=("${as_root[@]}" env)
+	for name in PATH "${!REDLOCK_@}"; do
+		command+=("'$name=${!name}'")
+	done
+	long_test "$1" -exec "${command[*]}"
+}
+
 # long_step is like step, but records a failure and continues.
 long_step() {
 	local status
@@ -51,7 +61,7 @@ test_in_real_time() {
 		case $pkg in
 		./chaos) long_step "$pkg in real time" long_test "$pkg" -skip "$cpu_bound_chaos_tests" ;;
 		./chaos/controls) ;; # This package runs last, on its own.
-		./chaos/docker) long_step "$pkg" long_test "$pkg" -exec "${as_root[*]:+sudo -E}" ;; # Dropping packets requires root.
+		./chaos/docker) long_step "$pkg" long_test_as_root "$pkg" ;; # Dropping packets requires root.
 		./redlock) long_step "$pkg" long_test "$pkg" -skip '^TestConcurrentCallPairs$' ;;
 		./internal/test/maintenance) long_step "$pkg" long_test "$pkg" -parallel 6 ;;
 		*) long_step "$pkg" long_test "$pkg" ;;
