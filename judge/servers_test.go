@@ -19,6 +19,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/fault"
 	suite "github.com/quorumlock/redlock/chaos/history"
 	"github.com/quorumlock/redlock/chaos/procs"
+	_ "github.com/quorumlock/redlock/internal/test/cleanenv"
 	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"

@@ -14,6 +14,7 @@ import (
 	"github.com/redis/go-redis/v9/logging"
 
 	"github.com/quorumlock/redlock/internal/keyspace"
+	_ "github.com/quorumlock/redlock/internal/test/cleanenv"
 	_ "github.com/quorumlock/redlock/internal/test/nodns"
 	"github.com/quorumlock/redlock/quorum"
 	"github.com/quorumlock/redlock/redlock"

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/quorumlock/redlock/chaos/ladder"
+	_ "github.com/quorumlock/redlock/internal/test/cleanenv"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/redlocktest"
 )

@@ -7,6 +7,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	_ "github.com/quorumlock/redlock/internal/test/cleanenv"
 	_ "github.com/quorumlock/redlock/internal/test/racecrash" // It lets bubbles run under -race.
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"

@@ -20,6 +20,7 @@ import (
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
+	_ "github.com/quorumlock/redlock/internal/test/cleanenv"
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
@@ -52,9 +53,6 @@ func TestMain(m *testing.M) {
 		panic(err)
 	}
 	_ = os.Setenv(actAsCommand, "1")
-	_ = os.Unsetenv("REDLOCK_NODES")
-	_ = os.Unsetenv("REDLOCK_NAMESPACE")
-	_ = os.Unsetenv("REDLOCK_BEST_EFFORT")
 	// A child inherits the signals that this process ignores, as under nohup or in the background of a
 	// script. A signal that this process catches has its default action in the child.
 	for _, sig := range []os.Signal{syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT} {

@@ -22,6 +22,7 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/quorumlock/redlock/chaos/docker"
+	_ "github.com/quorumlock/redlock/internal/test/cleanenv"
 	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"

@@ -4,6 +4,7 @@ import (
 	"flag"
 	"testing"
 
+	_ "github.com/quorumlock/redlock/internal/test/cleanenv"
 	_ "github.com/quorumlock/redlock/internal/test/nodns"
 )
 

@@ -30,6 +30,7 @@ import (
 	"github.com/redis/go-redis/v9/logging"
 
 	"github.com/quorumlock/redlock/internal/locker/errs"
+	_ "github.com/quorumlock/redlock/internal/test/cleanenv"
 	"github.com/quorumlock/redlock/internal/test/ports"
 	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/redlock"

@@ -24,7 +24,7 @@ import (
 
 const (
 	// clientEnv makes the test binary a client.
-	clientEnv = "REDLOCK_COMPATIBILITY_CLIENT"
+	clientEnv = "REDLOCK_TEST_COMPATIBILITY_CLIENT"
 	// hangTimeout is long enough that only a hang exceeds it.
 	hangTimeout = time.Minute
 	// stallAllowance is how long an overloaded machine may delay replies. It is much shorter than a quarantine.

@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	_ "github.com/quorumlock/redlock/internal/test/cleanenv"
 )
 
 const (

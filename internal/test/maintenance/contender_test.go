@@ -21,9 +21,9 @@ import (
 
 const (
 	// releaseEnv makes the test binary a contender, and names its release.
-	releaseEnv = "REDLOCK_CONTENDER_RELEASE"
+	releaseEnv = "REDLOCK_TEST_CONTENDER_RELEASE"
 	// urlEnv holds the address of the deployment.
-	urlEnv = "REDLOCK_CONTENDER_URL"
+	urlEnv = "REDLOCK_TEST_CONTENDER_URL"
 )
 
 // release names the version of the library with which a contender was built.

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	_ "github.com/quorumlock/redlock/internal/test/cleanenv"
 	"github.com/quorumlock/redlock/internal/test/endpointtest"
 	"github.com/quorumlock/redlock/internal/test/require"
 )

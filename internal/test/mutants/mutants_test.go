@@ -8,6 +8,8 @@ import (
 	"testing"
 	"testing/fstest"
 	"time"
+
+	_ "github.com/quorumlock/redlock/internal/test/cleanenv"
 )
 
 // sampleModule has a public package whose test covers a generic function of an internal package, but

@@ -75,7 +75,6 @@ func TestOnlyADefaultRunAcceptsAMinorDelay(t *testing.T) {
 		Plan: func(uint64, chaos.Config) fault.Plan { return plan },
 		Play: runWithMinorDelay,
 	})
-	t.Setenv("REDLOCK_CHAOS_NODES", "")
 	dir := t.TempDir()
 	const finding = "a free lock was not granted in time"
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/redis/servercheck"
+	_ "github.com/quorumlock/redlock/internal/test/cleanenv"
 )
 
 // clusterDown is the error that a server returns while its cluster is down.

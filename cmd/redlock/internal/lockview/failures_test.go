@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/quorumlock/redlock/internal/nodeerror"
+	_ "github.com/quorumlock/redlock/internal/test/cleanenv"
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 

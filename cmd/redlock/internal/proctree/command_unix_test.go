@@ -7,6 +7,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	_ "github.com/quorumlock/redlock/internal/test/cleanenv"
 )
 
 func TestFindCommand(t *testing.T) {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/chans"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/proctree"
+	_ "github.com/quorumlock/redlock/internal/test/cleanenv"
 	_ "github.com/quorumlock/redlock/internal/test/racecrash" // It lets bubbles run under -race.
 )
 
