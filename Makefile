@@ -1,5 +1,5 @@
 .DEFAULT_GOAL := help
-.PHONY: help test race lint fuzz spec demo bench compare ci
+.PHONY: help test race lint tidy fuzz spec demo bench compare ci
 
 help: ## list the available targets
 	@awk -F ':.*## ' '/^[a-z]+:.*## / { printf "%-7s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -10,8 +10,11 @@ test: ## run the short test suite (integration tests require redis-server)
 race: ## run the short test suite with the race detector
 	go test -race -timeout 30m ./...
 
-lint: ## run gofmt, go vet and staticcheck on all modules
+lint: ## run gofmt, go vet and staticcheck on all modules, and actionlint on the workflows
 	@.ci/run lint
+
+tidy: ## run go mod tidy in all modules, after a dependency update
+	@.ci/run tidy
 
 fuzz: ## run each fuzz target for one minute
 	@.ci/run fuzz 1m

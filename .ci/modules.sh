@@ -11,6 +11,15 @@ without() { grep -vxF -f <(printf '%s\n' "$@"); }
 
 add_ons() { modules | without .; }
 
+# tidy_modules completes a dependency update. Dependabot tidies only the modules that it changes, and not the modules
+# that depend on them through a replace directive.
+tidy_modules() {
+	local module
+	for module in $(modules); do
+		step "$module: go mod tidy" env GOWORK=off go -C "$module" mod tidy
+	done
+}
+
 # workspace_of prints the value of GOWORK for a directory. Only an add-on module has a workspace.
 workspace_of() {
 	local workspace=$scratch/workspaces/$1/go.work

@@ -9,23 +9,28 @@ concurrency:
   group: ${{ github.workflow }}-${{ github.ref }}
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 jobs:
+  # These jobs together run the same checks as a plain .ci/run, except that they fuzz for longer.
   linux:
-    runs-on: ubuntu-latest
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [lint, test, race, add-ons, fuzz]
+    runs-on: ubuntu-24.04 # The Ubuntu release determines the versions of Redis and the other test prerequisites.
     timeout-minutes: 45
     steps:
       - uses: actions/checkout@v5
         with:
-          fetch-depth: 0 # internal/test/install gets versions from the history
-      - uses: actions/setup-go@v6
+          fetch-depth: 0 # internal/test/install gets versions from the history.
+      - uses: ./.github/actions/setup
         with:
-          go-version-file: go.mod
-      - run: bash .ci/run
+          cache: ${{ matrix.part }}
+      - run: bash .ci/run ${{ matrix.part }}
         env:
           REDLOCK_CHAOS_DIR: ${{ runner.temp }}/chaos # Failed runs save their plans and histories here.
       - if: failure()
         uses: actions/upload-artifact@v7
         with:
-          name: chaos
+          name: chaos-${{ matrix.part }}
           path: ${{ runner.temp }}/chaos
           if-no-files-found: ignore # The failure may be outside the chaos suite.
 
@@ -34,14 +39,14 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        os: [macos-latest, windows-latest]
+        os: [macos-26, windows-2025]
     runs-on: ${{ matrix.os }}
     timeout-minutes: 20
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-go@v6
         with:
-          go-version-file: go.mod
+          go-version: stable # These jobs also cover the newest major release of Go.
       - run: go build ./...
       - run: go test ./quorum/...
 
@@ -58,9 +63,10 @@ jobs:
           - valkey/valkey:7.2
           - valkey/valkey:8.1
           - valkey/valkey:9
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     container:
       image: ${{ matrix.image }}
+      options: --init # Tests of the command leave orphaned processes, which the default first process does not reap.
     timeout-minutes: 30
     env:
       GOFLAGS: -buildvcs=false
@@ -74,33 +80,37 @@ jobs:
           done
           redis-server --version
       - uses: actions/checkout@v5
-      - uses: actions/setup-go@v6
+      - uses: ./.github/actions/setup
         with:
-          go-version-file: go.mod
-      - run: go test -timeout 20m . ./node/... ./internal/redis/transport/... ./internal/redis/wire ./internal/redis/goredis ./redlock/... ./multilock/... ./redlocktest/... ./cmd/redlock/... ./internal/test/acceptance
-
-  fuzz:
-    runs-on: ubuntu-latest
-    timeout-minutes: 30
-    steps:
-      - uses: actions/checkout@v5
-      - uses: actions/setup-go@v6
-        with:
-          go-version-file: go.mod
-      - run: bash .ci/run fuzz 1m
+          cache: servers
+      - run: >-
+          go test -timeout 20m . ./node/... ./internal/redis/transport/... ./internal/redis/wire
+          ./internal/redis/goredis ./redlock/... ./multilock/... ./redlocktest/... ./cmd/redlock/...
+          ./internal/test/acceptance
 
   # This job compares the API with the released commits and the latest tag.
   api:
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 15
     steps:
       - uses: actions/checkout@v5
         with:
           fetch-depth: 0 # The comparison needs the tags.
-      - uses: actions/setup-go@v6
+      - uses: ./.github/actions/setup
         with:
-          go-version-file: go.mod
+          cache: api
       - run: bash .ci/api
+
+  # This job fails after a merge that changes the library, until a maintainer runs .ci/pin on main.
+  pin:
+    if: github.event_name == 'push'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # The pinned commit must be in the history.
+      - run: bash .ci/pin check
 
   # This job checks each module for known vulnerabilities in reachable code.
   vulnerabilities:
@@ -108,11 +118,9 @@ jobs:
       fail-fast: false
       matrix:
         module: [., otel, prometheus, gocron, rueidis, valkey, examples, bench, judge, docker/kubernetes, docker/test, internal/test/programs]
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 15
     steps:
       - uses: actions/checkout@v5
-      - uses: actions/setup-go@v6
-        with:
-          go-version-file: go.mod
+      - uses: ./.github/actions/setup
       - run: go -C ${{ matrix.module }} run golang.org/x/vuln/cmd/govulncheck@v1.9.0 -test ./...

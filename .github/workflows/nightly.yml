@@ -13,17 +13,15 @@ jobs:
       fail-fast: false
       matrix:
         step: [long, newest, goredis]
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 120
     steps:
       - uses: actions/checkout@v5
         with:
-          fetch-depth: 0 # some tests build earlier commits
-      - uses: actions/setup-go@v6
+          fetch-depth: 0 # Some tests build earlier commits.
+      - uses: ./.github/actions/setup
         with:
-          go-version-file: go.mod
-      - if: matrix.step == 'goredis'
-        run: sudo apt-get update && sudo apt-get install -y --no-install-recommends redis-server
+          cache: ${{ matrix.step }}
       - run: bash .ci/run ${{ matrix.step }}
         env:
           REDLOCK_CHAOS_DIR: ${{ runner.temp }}/chaos # Failed runs save their plans and histories here.
