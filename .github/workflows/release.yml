@@ -1,27 +1,43 @@
 name: release
 on:
   push:
-    tags: ['v*']
+    tags: ['v[0-9]*']
 permissions:
   contents: write # the release
   packages: write # the image
 jobs:
   command:
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 30
+    env:
+      IMAGE: ghcr.io/quorumlock/redlock
     steps:
       - uses: actions/checkout@v5
         with:
           fetch-depth: 0 # The version is read from the tag.
-      - uses: actions/setup-go@v6
-        with:
-          go-version-file: go.mod
+      - uses: ./.github/actions/setup
       - run: .ci/dist
-      - run: gh release create "$GITHUB_REF_NAME" --verify-tag --draft --title "$GITHUB_REF_NAME" dist/*.tar.gz dist/SHA256SUMS
+      - name: Push the image
+        run: |
+          tags=(--tag "$IMAGE:$GITHUB_REF_NAME")
+          # A pre-release or a fix for an older version must not become "latest".
+          newest=$(git tag --list 'v[0-9]*' --sort=version:refname | sed '/-/d' | tail -n 1)
+          if [ "$GITHUB_REF_NAME" = "$newest" ]; then
+            tags+=(--tag "$IMAGE:latest")
+          fi
+          docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
+          docker buildx create --use
+          docker buildx build --push --platform linux/amd64,linux/arm64 \
+            --file docker/command.Dockerfile "${tags[@]}" dist
         env:
           GH_TOKEN: ${{ github.token }}
-      - run: |
-          echo "${{ github.token }}" | docker login ghcr.io --username "${{ github.actor }}" --password-stdin
-          docker buildx create --use
-          docker buildx build --push --platform linux/amd64,linux/arm64 --file docker/command.Dockerfile \
-            --tag "ghcr.io/quorumlock/redlock:$GITHUB_REF_NAME" --tag ghcr.io/quorumlock/redlock:latest dist
+      # This step is last, so that running the job again after a failure does not create a second draft.
+      - name: Create a draft release
+        run: |
+          flags=(--verify-tag --draft --title "$GITHUB_REF_NAME")
+          if [[ $GITHUB_REF_NAME == *-* ]]; then
+            flags+=(--prerelease)
+          fi
+          gh release create "$GITHUB_REF_NAME" "${flags[@]}" dist/*.tar.gz dist/SHA256SUMS
+        env:
+          GH_TOKEN: ${{ github.token }}
