@@ -1,42 +1,29 @@
-# Dependabot updates every module and the workflow actions, and groups the dependencies of tests and tools.
-# The modules that users import keep the oldest go-redis that works. .ci/run also tests the version in bench.
+# Dependabot updates every module and the workflow actions. Each entry results in one pull request.
+# It does not tidy a module that only depends on an updated one. If CI asks for "go mod tidy", run "make tidy" on the
+# branch and push the result.
 version: 2
 updates:
+  # The modules that users import keep the oldest go-redis that works. internal/test/programs uses the same version,
+  # which saves CI from compiling the library again.
   - package-ecosystem: gomod
-    directory: /
-    schedule: {interval: weekly}
+    directories: [/, /otel, /gocron, /prometheus, /rueidis, /valkey, /internal/test/programs]
+    schedule: {interval: monthly}
     groups:
-      tools-and-tests:
+      library:
         patterns: ["*"]
     ignore:
-      - dependency-name: github.com/redis/go-redis/v9
-  - package-ecosystem: gomod
-    directory: /otel
-    schedule: {interval: weekly}
-    groups:
-      opentelemetry:
-        patterns: ["go.opentelemetry.io/*"]
-    ignore:
-      - dependency-name: github.com/redis/go-redis/v9
-  - package-ecosystem: gomod
-    directories: [/gocron, /prometheus, /rueidis, /valkey]
-    schedule: {interval: weekly}
-    ignore:
-      - dependency-name: github.com/redis/go-redis/v9
+      - dependency-name: github.com/redis/go-redis/*
+  # .ci/run also tests the library with the go-redis version in bench.
   - package-ecosystem: gomod
     directories: [/bench, /judge, /examples, /docker/kubernetes, /docker/test]
     schedule: {interval: monthly}
     groups:
-      all:
+      tools:
         patterns: ["*"]
-  - package-ecosystem: gomod
-    directory: /internal/test/programs
+  # A test requires the example workflows in docs to use the same versions as CI.
+  - package-ecosystem: github-actions
+    directories: [/, /.github/actions/setup, /docs]
     schedule: {interval: monthly}
     groups:
-      all:
+      actions:
         patterns: ["*"]
-    ignore: # Using the same go-redis as the library saves CI from compiling the library again.
-      - dependency-name: github.com/redis/go-redis/*
-  - package-ecosystem: github-actions
-    directory: /
-    schedule: {interval: monthly}
