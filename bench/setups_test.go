@@ -187,7 +187,8 @@ func startTwemproxy(t *testing.T) setup {
 		t.Fatal(err)
 	}
 	_, statsPort, _ := net.SplitHostPort(mustReserveAddr(t))
-	startProgram(t, addr, program, "--conf-file", configFile, "--stats-addr", "127.0.0.1", "--stats-port", statsPort)
+	startProgram(t, addr, program, "--conf-file", configFile, "--stats-addr", "127.0.0.1", "--stats-port", statsPort,
+		"--output", os.DevNull) // On Debian, only root may write to the default log file.
 	client := redis.NewClient(&redis.Options{Addr: addr, Password: "secret", Protocol: 2, DisableIdentity: true})
 	goredis.OmitHelloOn(client) // Without such a hook, go-redis cannot use twemproxy at all.
 	return setup{client: client, url: "redis://:secret@" + addr, placement: keyspace.ByProxy, wantRemedy: "connect directly to the masters behind it"}

@@ -190,7 +190,7 @@ func TestFaultsWithDirectAccess(t *testing.T) {
 // startFleet starts two nodes. Its cleanup checks that closing the fleet removes everything, even if the nodes are
 // killed, disconnected or paused.
 func startFleet(t *testing.T, persist string, direct bool) *fleet {
-	RequireDocker(t)
+	requireImage(t)
 	t.Parallel()
 	f, err := start(t.Context(), 2, persist, direct)
 	require.NoError(t, err)
@@ -207,13 +207,24 @@ func startFleet(t *testing.T, persist string, direct bool) *fleet {
 	return f
 }
 
+// requireImage is like RequireDocker, but also needs an existing image or the local Redis binaries to build one from.
+func requireImage(t *testing.T) {
+	t.Helper()
+	RequireDocker(t)
+	_, err := EnsureImage(t.Context())
+	if errors.Is(err, exec.ErrNotFound) {
+		Missing(t, err.Error())
+	}
+	require.NoError(t, err)
+}
+
 // exists reports whether the daemon has an object with the given name.
 func exists(name string) bool { return runDocker(context.Background(), "inspect", name) == nil }
 
 // Starting a fleet removes the containers of processes that have exited, but not those of a running process.
 func TestStartRemovesAbandonedContainers(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
-	RequireDocker(t)
+	requireImage(t)
 	exited := exec.Command("docker", "--version")
 	image, err := EnsureImage(t.Context())
 	require.NoError(t, err)
@@ -255,6 +266,9 @@ func TestImage(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	RequireDocker(t)
 	redlocktest.RequireServer(t)
+	if _, err := exec.LookPath("redis-cli"); err != nil {
+		Missing(t, err.Error())
+	}
 	tag := mustCreateEmptyImage(t)
 	var ids [3]string
 	for i := range ids {
@@ -334,7 +348,7 @@ fault 8s node 2 script-flush
 // activity that the run must reach. Long test runs use generated plans instead of shortPlan.
 func TestTier(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
-	RequireDocker(t)
+	requireImage(t)
 	t.Parallel()
 	floors := check.Tally{Holds: 20, Contended: 5, Renewed: 1, Writes: 5,
 		Faults: map[fault.Kind]int{fault.KillEmpty: 1, fault.Pause: 1, fault.Cut: 1, fault.Flush: 1}}

@@ -62,6 +62,10 @@ func (s *script) executeLinuxCommand(words []string) (status int, stdout, stderr
 		if _, err := exec.LookPath(args[1]); err != nil || args[0] == "root" && os.Getuid() != 0 {
 			skipUnlessRequired(s.t, args[0], "the session requires "+strings.Join(args, " and "))
 		}
+		// Root in a container usually may not create namespaces.
+		if args[1] == "unshare" && exec.Command("unshare", "--mount", "true").Run() != nil {
+			skipUnlessRequired(s.t, args[0], "the session requires permission to create a mount namespace")
+		}
 	case "find":
 		s.vars["supervisor"] = s.waitForSupervisor(args[1:])
 	case "jolt":

@@ -69,6 +69,9 @@ func (s *script) lockerFor(name string) *redlock.Locker {
 
 // runSuggestedCommands runs the commands that "redlock doctor" advises, and waits until the cluster has settled.
 func (s *script) runSuggestedCommands() {
+	if _, err := exec.LookPath("redis-cli"); err != nil {
+		skipUnlessRequired(s.t, "redis", "redis-cli is not installed")
+	}
 	_, stdout, _ := s.runRedlock(nil, []string{"doctor"})
 	var report struct{ Findings []struct{ Commands []string } }
 	require.NoError(s.t, json.Unmarshal([]byte(stdout), &report))

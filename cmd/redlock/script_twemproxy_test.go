@@ -28,7 +28,9 @@ func (s *script) startTwemproxy() {
 	}
 	file := filepath.Join(s.t.TempDir(), "twemproxy.yml")
 	require.NoError(s.t, os.WriteFile(file, []byte(config), 0o600))
-	mustStart(s.t, exec.Command(program, "-c", file, "--stats-addr", "127.0.0.1", "--stats-port", s.mustReservePort()))
+	// On Debian, only root may write to the default log file.
+	args := []string{"-c", file, "-o", "/dev/stderr", "--stats-addr", "127.0.0.1", "--stats-port", s.mustReservePort()}
+	mustStart(s.t, exec.Command(program, args...))
 	require.Eventually(s.t, clitest.HangTimeout, "twemproxy listens", func() bool {
 		conn, err := net.Dial("tcp", addr)
 		if err == nil {
