@@ -46,7 +46,7 @@ var instructionTotal = regexp.MustCompile(`summary: (\d+)`)
 // countInstructions starts a server, runs the given number of cycles, and returns the server's total instruction count.
 func countInstructions(open func(*redis.Client) subject, cycles int) float64 {
 	ctx := context.Background()
-	dir := must(os.MkdirTemp("", "bench"))
+	dir := must(os.MkdirTemp("/tmp", "bench")) // TMPDIR may be too long for a socket path.
 	defer os.RemoveAll(dir)
 	socket := filepath.Join(dir, "socket")
 	counts := filepath.Join(dir, "counts")

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/test/require"
+	"github.com/quorumlock/redlock/internal/test/shortdir"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
@@ -47,7 +48,7 @@ func TestFirstProgramGivesUp(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	t.Parallel()
 	impatient := mustReplaceOnce(t, readmeProgram(t), "redlock.Wait(time.Minute)", "redlock.Wait(2*time.Second)")
-	missingSocket := filepath.Join(t.TempDir(), "sock")
+	missingSocket := filepath.Join(shortdir.New(t), "sock")
 	startProgram(t, mustBuildProgram(t, impatient), missingSocket).assertExitsWithOutput(t, "no such file")
 }
 

@@ -17,6 +17,7 @@ import (
 
 	"github.com/quorumlock/redlock/chaos/history"
 	"github.com/quorumlock/redlock/internal/test/require"
+	"github.com/quorumlock/redlock/internal/test/shortdir"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 )
 
@@ -141,7 +142,7 @@ func TestInABrowser(t *testing.T) {
 // mustRenderInBrowser returns the DOM of a page as rendered by a headless browser without network access. If there is
 // no browser, it skips the test, or fails it if REDLOCK_TEST_REQUIRE contains "chromium".
 func mustRenderInBrowser(t *testing.T, page string) string {
-	file := filepath.Join(t.TempDir(), HTML)
+	file := filepath.Join(shortdir.New(t), HTML)
 	require.NoError(t, os.WriteFile(file, []byte(page), 0o644))
 	ctx, stop := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer stop()
@@ -149,6 +150,7 @@ func mustRenderInBrowser(t *testing.T, page string) string {
 		cmd := exec.CommandContext(ctx, name, "--headless=new", "--no-sandbox", "--disable-gpu", "--hide-scrollbars", "--no-first-run",
 			"--disable-background-networking", "--disable-component-update", "--no-proxy-server", "--host-resolver-rules=MAP * ~NOTFOUND",
 			"--user-data-dir="+t.TempDir(), "--window-size=1500,900", "--virtual-time-budget=3000", "--dump-dom", "file://"+file)
+		cmd.Env = append(os.Environ(), "TMPDIR="+shortdir.New(t)) // Chromium creates a socket there.
 		cmd.WaitDelay = 10 * time.Second
 		if cmd.Err != nil {
 			continue

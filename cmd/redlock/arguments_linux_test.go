@@ -12,6 +12,7 @@ import (
 	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/execcmd"
 	"github.com/quorumlock/redlock/internal/test/require"
+	"github.com/quorumlock/redlock/internal/test/shortdir"
 )
 
 // A socket path need not be valid UTF-8, either in --nodes or in REDLOCK_NODES.
@@ -19,7 +20,7 @@ func TestNonUTF8SocketPath(t *testing.T) {
 	t.Parallel()
 	s := newScript(t, nil)
 	s.run("nodes 1")
-	path := t.TempDir() + "/caf\xe9"
+	path := shortdir.New(t) + "/caf\xe9"
 	listener, err := net.Listen("unix", path)
 	require.NoError(t, err)
 	defer listener.Close()

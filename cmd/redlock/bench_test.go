@@ -13,6 +13,7 @@ import (
 	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
 	"github.com/quorumlock/redlock/internal/test/require"
+	"github.com/quorumlock/redlock/internal/test/shortdir"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -101,7 +102,7 @@ func TestBenchLocalOverridesTheEnvironmentAndRemovesItsServers(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	t.Parallel()
 	redlocktest.RequireServer(t)
-	dir := t.TempDir()
+	dir := shortdir.New(t)
 	env := []string{"TMPDIR=" + dir, "REDLOCK_NODES=unix://" + dir + "/missing"}
 	status, stdout, stderr := newScript(t, nil).runRedlock(env, strings.Fields("bench --local --each 1ms --ttl 30s --node-timeout 3s"))
 	if status != cli.ExitOK {

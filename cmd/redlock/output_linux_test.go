@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/redlock/internal/test/require"
+	"github.com/quorumlock/redlock/internal/test/shortdir"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
@@ -24,7 +25,7 @@ func TestOutputToAFullDisk(t *testing.T) {
 		"completion bash":   cli.ExitNoResult,
 		"inspect a" + nodes: cli.ExitNoResult,
 
-		"doctor --nodes unix://" + t.TempDir() + "/missing": cli.ExitFailure,
+		"doctor --nodes unix://" + shortdir.New(t) + "/missing": cli.ExitFailure,
 	} {
 		var stderr strings.Builder
 		status := run(cli.Streams{Stdout: full, Stderr: &stderr}, strings.Fields(line))

@@ -17,6 +17,7 @@ import (
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
 	"github.com/quorumlock/redlock/internal/test/require"
+	"github.com/quorumlock/redlock/internal/test/shortdir"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -128,7 +129,7 @@ func newScript(t *testing.T, systemCommands commandFunc) *script {
 		systemCommands: systemCommands,
 		locks:          map[string]*redlock.Lock{},
 		vars: map[string]string{
-			"dir":      t.TempDir(),
+			"dir":      shortdir.New(t),
 			"redlock":  binary,
 			"test":     testBinary,
 			"briskly":  "--ttl 8s --node-timeout 1s",

@@ -15,6 +15,7 @@ import (
 	"github.com/quorumlock/redlock/internal/redis/address"
 	"github.com/quorumlock/redlock/internal/redis/address/addresstest"
 	"github.com/quorumlock/redlock/internal/test/sentineltest"
+	"github.com/quorumlock/redlock/internal/test/shortdir"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
@@ -58,7 +59,7 @@ func TestMisplacedAddressesAreHidden(t *testing.T) {
 func TestMalformedAddressesDoNotLeakPasswords(t *testing.T) {
 	t.Parallel()
 	host := redlocktest.New(t, 1).Node(0).Addr()
-	dir := t.TempDir()
+	dir := shortdir.New(t)
 	isElsewhere := func(endpoint string) bool { return endpoint != host && !strings.HasPrefix(endpoint, dir) }
 	leadsElsewhere := func(a *address.Address) bool { return slices.ContainsFunc(a.Cluster(0).Seeds, isElsewhere) }
 	random := rand.New(rand.NewPCG(3, 4))

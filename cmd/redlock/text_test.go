@@ -2,12 +2,14 @@ package main
 
 import (
 	"encoding/json"
+	"runtime"
 	"strings"
 	"testing"
 	"unicode/utf8"
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
 	"github.com/quorumlock/redlock/internal/test/require"
+	"github.com/quorumlock/redlock/internal/test/shortdir"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -26,14 +28,16 @@ func TestOperatorCommandsShowNoControlCharacters(t *testing.T) {
 	require.NoError(t, l.Bootstrap(ctx))
 
 	name, meta := "a"+controls, "web"+controls
-	_, err = l.Lock(ctx, name, redlock.Meta(meta))
+	exclusive, err := l.Lock(ctx, name, redlock.Meta(meta))
 	require.NoError(t, err)
-	_, err = l.RLock(ctx, "shared"+controls, redlock.Meta(meta+"\x9b"))
+	shared, err := l.RLock(ctx, "shared"+controls, redlock.Meta(meta+"\x9b"))
 	require.NoError(t, err)
-	_, err = l.Semaphore("gpu"+controls, 1).Acquire(ctx, redlock.Meta(meta))
+	permit, err := l.Semaphore("gpu"+controls, 1).Acquire(ctx, redlock.Meta(meta))
 	require.NoError(t, err)
-	_, err = l.Lock(ctx, "bytes\x9b")
+	notUTF8, err := l.Lock(ctx, "bytes\x9b")
 	require.NoError(t, err)
+	// A lock that is garbage collected is no longer renewed, and would expire during a slow run.
+	defer runtime.KeepAlive([]*redlock.Lock{exclusive, shared, permit, notUTF8})
 	require.NoError(t, fleet.Node(0).Client().Set(ctx, "foreign", controls+"\x9b"+controls, 0).Err())
 	require.NoError(t, fleet.Node(0).Client().Set(ctx, "wide", "锁锁锁锁锁锁锁", 0).Err())
 
@@ -70,7 +74,7 @@ func TestOperatorCommandsShowNoControlCharacters(t *testing.T) {
 	runAndAssertPrintable("unlock", name, "--force")
 	runAndAssertPrintable("unlock", name, "--force")
 
-	url = "unix://" + t.TempDir() + "/%1b%7f%c2%9b%9b" // The socket does not exist, so its path appears in the errors.
+	url = "unix://" + shortdir.New(t) + "/%1b%7f%c2%9b%9b" // The socket does not exist, so its path appears in the errors.
 	for _, format := range []string{"--table", "--json"} {
 		runAndAssertPrintable("inspect", name, format)
 		runAndAssertPrintable("inspect", name, "--permits", "1", format)

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/quorumlock/redlock/internal/test/require"
+	"github.com/quorumlock/redlock/internal/test/shortdir"
 )
 
 // mustWriteSelfSignedCert writes a self-signed certificate to "a b.crt" and its key to "a b.key".
@@ -29,7 +30,7 @@ func mustWriteSelfSignedCert(t *testing.T, dir string) (cert []byte) {
 // The certificate files in a URL configure TLS. A client certificate that is renewed on disk is picked up.
 func TestTLSFiles(t *testing.T) {
 	t.Parallel()
-	dir := t.TempDir()
+	dir := shortdir.New(t)
 	files := strings.NewReplacer("CRT", dir+"/a%20b.crt", "KEY", dir+"/a%20b.key")
 	authority, _ := x509.ParseCertificate(mustWriteSelfSignedCert(t, dir))
 	o, err := ParseOptions(files.Replace("rediss://me:secret@host:7000/3?cacert=CRT&cert=CRT&key=KEY&client_name=x"))

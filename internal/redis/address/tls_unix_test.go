@@ -10,12 +10,13 @@ import (
 	"testing"
 
 	"github.com/quorumlock/redlock/internal/test/require"
+	"github.com/quorumlock/redlock/internal/test/shortdir"
 )
 
 // Reading a pipe, a device or a huge file to its end could block forever or exhaust memory.
 func TestEndlessTLSFilesAreRefused(t *testing.T) {
 	t.Parallel()
-	dir := t.TempDir()
+	dir := shortdir.New(t)
 	mustWriteSelfSignedCert(t, dir)
 	require.Equal(t, "pipe", exec.Command("mkfifo", dir+"/pipe").Run(), nil)
 	require.Equal(t, "file", os.WriteFile(dir+"/huge", nil, 0o600), nil)

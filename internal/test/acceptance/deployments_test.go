@@ -14,6 +14,7 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/internal/test/sentineltest"
 	"github.com/quorumlock/redlock/internal/test/serviceproxy"
+	"github.com/quorumlock/redlock/internal/test/shortdir"
 	"github.com/quorumlock/redlock/multilock"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
@@ -58,9 +59,7 @@ func TestIPv6(t *testing.T) {
 func TestUnixSocket(tt *testing.T) {
 	tt.Parallel()
 	t := &fixture{T: tt}
-	dir, err := os.MkdirTemp("", "redlock-") // t.TempDir may be too long for a socket path.
-	require.NoError(t, err)
-	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	dir := shortdir.New(t)
 	var nodes []*server
 	paths := []string{dir + "/0", dir + "/1", dir + "/2"}
 	for _, path := range paths {
