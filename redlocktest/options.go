@@ -107,8 +107,9 @@ func Tapped() Option { return func(c *config) { c.tapped = true } }
 
 // Faketime runs each process under libfaketime to enable [Node.SetClock]. It requires the Processes option, and the
 // library must be installed at the location used by the Debian and Ubuntu faketime package (see [RequireFaketime]).
-// Start returns an error if either requirement is not met, or if the server crashes under libfaketime, as Debian's
-// builds of Redis 8 and Valkey 8 do. If the parent process is killed, libfaketime's files are left in /dev/shm.
+// Start returns an error if either requirement is not met, or if the server does not run under libfaketime. Debian's
+// builds of Redis 8 and Valkey 8 need the libfaketime of Debian 13 or later. If the parent process is killed, older
+// versions of libfaketime leave files in /dev/shm.
 func Faketime() Option { return func(c *config) { c.faketime = true } }
 
 // ClockRate sets the speed of node i's wall clock relative to real time, beginning when the fleet starts. For example,

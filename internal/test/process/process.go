@@ -144,6 +144,11 @@ func (s *Server) buildCommand() *exec.Cmd {
 		"--save", "", "--appendonly", appendOnly, "--appendfsync", string(s.Persistence),
 		"--daemonize", "no", "--loglevel", "warning",
 	}
+	if s.Clock != nil {
+		// jemalloc's background thread reads the wall clock while it holds one of jemalloc's locks, and libfaketime
+		// allocates memory while it holds its own lock. Together they could deadlock.
+		args = append(args, "--jemalloc-bg-thread", "no")
+	}
 	if s.ConfigFile != "" {
 		args = append([]string{s.ConfigFile}, args...)
 	}
