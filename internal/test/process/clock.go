@@ -46,7 +46,12 @@ func NewFakeClock(dir string, rate float64) (*FakeClock, error) {
 // SetOffset makes the clock differ from the real one by offset, in addition to the drift that its rate causes.
 func (c *FakeClock) SetOffset(offset time.Duration) error {
 	c.offset = offset
-	return c.writeSettings()
+	if err := c.writeSettings(); err != nil {
+		return err
+	}
+	// Valkey 9.1 reads the wall clock only once per millisecond, so an immediate command could see the old offset.
+	time.Sleep(2 * time.Millisecond)
+	return nil
 }
 
 // prepareForStart carries the drift so far over to the process that is about to start. libfaketime applies the rate
