@@ -10,6 +10,8 @@
 #   REDLOCK_IMAGE   image to use instead of the locally built image, such as redis:7.4 or valkey/valkey:8
 #   REDLOCK_PORTS   port prefix (all but the last digit); for example, 1710 gives 17101 to 17106
 #
+# For Redis versions after 8.10, see --cluster-bus-port-protected-mode below.
+#
 # This setup runs on a single machine. In production, run each server on a separate machine with the flags under
 # "x-server".
 
@@ -48,6 +50,11 @@ x-server: &server
     # exposing them to a network (see docs/servers.md).
     - --protected-mode
     - "no"
+    # Uncomment this flag if the servers exit with "cluster-bus-port-protected-mode is enabled". Most older servers
+    # reject it. The cluster bus has no authentication, so its ports are not published. In production, use
+    # --tls-cluster instead.
+    # - --cluster-bus-port-protected-mode
+    # - "no"
   # Run as the owner of /data. The official images switch to this user in their entrypoint, which is overridden above.
   user: "999"
   network_mode: service:network

@@ -30,6 +30,9 @@ import (
 // serverBinary is the name of the server program, which is looked up on PATH.
 const serverBinary = "redis-server"
 
+// busProtectionSetting names the setting with which a server refuses to start in cluster mode without TLS.
+const busProtectionSetting = "cluster-bus-port-protected-mode"
+
 // stopTimeout is how long Kubernetes lets a container shut down by default.
 const stopTimeout = 30 * time.Second
 
@@ -88,6 +91,8 @@ type Server struct {
 	// Clock is the wall clock that the server sees, or nil for the real clock.
 	Clock *FakeClock
 
+	// disableBusProtection is true once the server has refused to start because of busProtectionSetting.
+	disableBusProtection bool
 	// latestChild is the process of the latest Start, which may have exited.
 	latestChild atomic.Pointer[childProcess]
 	// fsyncWatcher is non-nil while a server with FsyncEverySecond runs, unless the watcher failed to start.
@@ -144,6 +149,9 @@ func (s *Server) buildCommand() *exec.Cmd {
 		"--save", "", "--appendonly", appendOnly, "--appendfsync", string(s.Persistence),
 		"--daemonize", "no", "--loglevel", "warning",
 	}
+	if s.disableBusProtection {
+		args = append(args, "--"+busProtectionSetting, "no")
+	}
 	if s.Clock != nil {
 		// jemalloc's background thread reads the wall clock while it holds one of jemalloc's locks, and libfaketime
 		// allocates memory while it holds its own lock. Together they could deadlock.
@@ -165,6 +173,12 @@ func (s *Server) Start(discardData bool) error {
 	s.latestChild.Store(child)
 	if err := s.waitForReady(child); err != nil {
 		s.Kill()
+		// The cluster bus listens on loopback, so it needs no protection. Older servers reject the setting, and the
+		// version number does not tell whether a development build needs it, so it is passed only on demand.
+		if !s.disableBusProtection && strings.Contains(s.logTail(), busProtectionSetting+" is enabled") {
+			s.disableBusProtection = true
+			return s.Start(discardData)
+		}
 		return fmt.Errorf("redlocktest: %s on %s: %w%s", serverBinary, s.Addr, err, s.logTail())
 	}
 	if s.Persistence == FsyncEverySecond {
