@@ -26,7 +26,7 @@ var addOnModules = []string{"otel", "prometheus", "rueidis", "valkey", "gocron"}
 //
 // Users of an add-on module get the library version in its require directive, because its replace directive applies
 // only in this repository. If an add-on does not build from main, that version does not exist or lacks an API that the
-// add-on now uses. Update it with .ci/pin, as docs/internals/releasing.md describes.
+// add-on now uses. Merge and pin that API first, as docs/internals/releasing.md describes.
 //
 // The builds take minutes with a cold cache, so the test runs only with REDLOCK_TEST_LONG=1, which CI sets for this
 // package.
@@ -47,7 +47,8 @@ func TestInstall(t *testing.T) {
 			})
 		}
 	})
-	const version = "v0.1.0-rc.1" // .ci/pin must not mistake a version with a hyphen for a pseudo-version.
+	// The version is later than any real tag. It has a hyphen, which .ci/pin must not mistake for a pseudo-version.
+	const version = "v1.999.0-rc.1"
 	tagRelease(t, repo, version)
 	t.Run(version, func(t *testing.T) {
 		user.mustRun(t, user.mustGoGet(t, version, all...), "go", "build", "-o", "program", ".")
@@ -55,7 +56,9 @@ func TestInstall(t *testing.T) {
 	t.Run("command", func(t *testing.T) {
 		bin := t.TempDir()
 		user.with("GOBIN="+bin).mustRun(t, t.TempDir(), "go", "install", module+"/cmd/redlock@"+version)
-		user.mustRun(t, bin, "./redlock", "--help")
+		if out := user.mustRun(t, bin, "./redlock", "--version"); !strings.HasPrefix(out, "redlock "+version+" ") {
+			t.Errorf("redlock --version printed %q, want version %s", out, version)
+		}
 	})
 }
 
@@ -69,19 +72,24 @@ var git = environment{
 }
 
 // mustCloneWorkingTree creates a repository whose main branch has the history of HEAD, plus a commit of the working
-// tree. It contains nothing from other branches.
+// tree. It has the tags in that history, which the add-on modules may require, and nothing from other branches.
 func mustCloneWorkingTree(t *testing.T) (dir string) {
 	here, err := filepath.Abs(root)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if out, err := git.command(here, "git", "rev-parse", "--is-shallow-repository").Output(); err != nil || strings.TrimSpace(string(out)) != "false" {
-		t.Skip("this test needs a full clone: git fetch --unshallow")
+		const reason = "this test needs a full clone: git fetch --unshallow --tags"
+		if strings.Contains(os.Getenv("REDLOCK_TEST_REQUIRE"), "history") {
+			t.Fatal(reason)
+		}
+		t.Skip(reason)
 	}
 	dir = t.TempDir()
 	git.mustRun(t, dir, "git", "init", "--quiet", "--initial-branch=main")
-	git.mustRun(t, dir, "git", "fetch", "--quiet", here, "HEAD")
-	git.mustRun(t, dir, "git", "reset", "--quiet", "FETCH_HEAD")
+	// Git fetches tags only if the refspec has a destination.
+	git.mustRun(t, dir, "git", "fetch", "--quiet", here, "HEAD:refs/remotes/origin/main")
+	git.mustRun(t, dir, "git", "reset", "--quiet", "origin/main")
 	git.mustRun(t, dir, "git", "--work-tree="+here, "add", "--all")
 	git.mustRun(t, dir, "git", "commit", "--quiet", "--allow-empty", "--message=test")
 	git.mustRun(t, dir, "git", "reset", "--quiet", "--hard")
@@ -92,10 +100,10 @@ func mustCloneWorkingTree(t *testing.T) (dir string) {
 // them.
 func tagRelease(t *testing.T, repo, version string) {
 	t.Helper()
-	git.mustRun(t, repo, "git", "tag", version)
+	git.mustRun(t, repo, "git", "tag", "--no-sign", version)
 	git.mustRun(t, repo, "bash", ".ci/pin")
 	for _, pkg := range addOnModules {
-		git.mustRun(t, repo, "git", "tag", pkg+"/"+version)
+		git.mustRun(t, repo, "git", "tag", "--no-sign", pkg+"/"+version)
 	}
 }
 
