@@ -76,6 +76,8 @@ func TestStrayCharacterIsNamedOnlyInTheDetail(t *testing.T) {
 		if stray, ok := errors.AsType[*CharacterError](err); !ok || !strings.Contains(stray.Detail, detail) {
 			t.Errorf("%q: %#v, want %q", text, err, detail)
 		}
+		// The message is the same for every character, so it cannot reveal one in any notation.
+		require.Equal(t, "the message for "+text, fmt.Sprint(err), syntaxError("invalid URL").Error())
 	}
 }
 
