@@ -34,7 +34,7 @@ const generatedHeader = "// Code generated from ../rueidis/%s by \"go test -run 
 func TestSameAsRueidis(t *testing.T) {
 	files := []string{
 		"borrowed.go", "client.go", "duplex.go", "options.go", "pool.go", "replies.go", "reset.go", "results.go", "setup.go", "writes.go",
-		"borrowed_test.go", "client_test.go", "failover_test.go", "options_test.go", "pool_test.go",
+		"borrowed_test.go", "client_test.go", "example_test.go", "failover_test.go", "options_test.go", "pool_test.go",
 		"replies_test.go", "sentinel_test.go", "setup_test.go", "writes_test.go",
 	}
 	for _, file := range files {

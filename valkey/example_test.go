@@ -1,0 +1,100 @@
+// Code generated from ../rueidis/example_test.go by "go test -run Same -write". DO NOT EDIT.
+
+package redlockvalkey_test
+
+import (
+	"context"
+	"fmt"
+	"log"
+	"time"
+
+	"github.com/valkey-io/valkey-go"
+
+	"github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlocktest"
+	redlockvalkey "github.com/quorumlock/redlock/valkey"
+)
+
+// This example acquires and releases a lock on three masters. The Locker opens and closes its own connections.
+func Example() {
+	// Start embedded nodes. In production, use your own Redis or Valkey masters.
+	fleet, err := redlocktest.Start(3)
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer fleet.Close()
+
+	// Each master needs its own ClientOption, with a single address.
+	var masters []valkey.ClientOption
+	for _, server := range fleet.Nodes() {
+		masters = append(masters, valkey.ClientOption{InitAddress: []string{server.Addr()}})
+	}
+	locker, err := redlockvalkey.New(masters, redlock.WithNodeTimeout(2*time.Second))
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer locker.Close()
+
+	// New nodes are quarantined and cannot grant locks at first. An operator can skip this delay once, during
+	// initial setup, with Bootstrap or `redlock init`.
+	ctx := context.Background()
+	if err := locker.Bootstrap(ctx); err != nil {
+		log.Fatal(err)
+	}
+
+	lock, err := locker.Lock(ctx, "orders/42")
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("shipping", lock.Name())
+	if err := lock.Unlock(ctx); err != nil {
+		log.Fatal(err)
+	}
+	// Output: shipping orders/42
+}
+
+// FromClients accepts one existing client per master. Close the Locker before the clients, because it needs them to
+// release its locks.
+func ExampleFromClients() {
+	// Start embedded nodes. In production, use your own Redis or Valkey masters.
+	fleet, err := redlocktest.Start(3)
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer fleet.Close()
+
+	var clients []valkey.Client
+	for _, server := range fleet.Nodes() {
+		client, err := valkey.NewClient(valkey.ClientOption{
+			InitAddress: []string{server.Addr()},
+			// Only embedded nodes need these two options.
+			ForceSingleClient: true,
+			DisableCache:      true,
+		})
+		if err != nil {
+			log.Fatal(err)
+		}
+		defer client.Close()
+		clients = append(clients, client)
+	}
+	locker, err := redlockvalkey.FromClients(clients, redlock.WithNodeTimeout(2*time.Second))
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer locker.Close() // Deferred calls run in reverse order, so the clients are still open.
+
+	ctx := context.Background()
+	if err := locker.Bootstrap(ctx); err != nil { // This is needed only once, for new nodes.
+		log.Fatal(err)
+	}
+
+	lock, err := locker.Lock(ctx, "orders/42")
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("shipping", lock.Name())
+	if err := lock.Unlock(ctx); err != nil {
+		log.Fatal(err)
+	}
+	// Output: shipping orders/42
+}
