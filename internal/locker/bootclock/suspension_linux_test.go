@@ -1,9 +1,11 @@
 package bootclock
 
 import (
+	"math"
 	"slices"
 	"testing"
 	"time"
+	"unsafe"
 )
 
 // A thread may be descheduled between two clock readings. Each row lists the delay before each reading.
@@ -37,15 +39,49 @@ func TestSchedulingDelayIsNotASuspension(t *testing.T) {
 	}
 }
 
-// Repeated readings of the real clocks give the same result.
-// System caches its measurement, so the calls normally return the same value without measuring again.
+// Every measurement equals the offset between the kernel's two clocks. The tolerance is the time that the readings
+// took, so a slow machine cannot fail the test.
 func TestSuspendedIsSteady(t *testing.T) {
-	first := System(time.Now())
+	const kernelMonotonic, kernelBoottime = 1, 7 // These are repeated so that a wrong constant is noticed.
 	for range 1000 {
-		if d := System(time.Now()) - first; d < -minSuspension || d > minSuspension {
-			t.Fatalf("%v apart", d)
+		systemCache.last.Store(nil) // Otherwise only the first call would measure.
+		start := readClock(kernelMonotonic)
+		want := readClock(kernelBoottime) - start
+		got := System(time.Now())
+		tolerance := readClock(kernelMonotonic) - start
+		if (got - want).Abs() > tolerance {
+			t.Fatalf("suspended for %v, want %v ± %v", got, want, tolerance)
 		}
 	}
+}
+
+func TestSystemMeasuresAgainOnlyAfterASuspension(t *testing.T) {
+	const cached = time.Duration(math.MinInt64) // No measurement has this result.
+	systemCache.last.Store(&measurement{suspended: cached})
+	defer systemCache.last.Store(nil)
+
+	if System(processStart.Add(time.Hour)) != cached {
+		t.Error("measured again although the machine was not suspended")
+	}
+	if System(mustAddSuspension(t, processStart, time.Hour)) == cached {
+		t.Error("returned the cached measurement after a suspension")
+	}
+}
+
+// mustAddSuspension returns what time.Now would return after a suspension that began at start: the wall clock has
+// advanced, and the monotonic clock has not. Package time has no function that makes such a value.
+func mustAddSuspension(t *testing.T, start time.Time, length time.Duration) time.Time {
+	t.Helper()
+	type timeLayout struct {
+		_         uint64
+		monotonic time.Duration
+	}
+	end := start.Add(length)
+	(*timeLayout)(unsafe.Pointer(&end)).monotonic -= length
+	if end.Sub(start) != 0 || end.Round(0).Sub(start) != length {
+		t.Fatal("the layout of time.Time has changed")
+	}
+	return end
 }
 
 // The system calls are made only when the wall clock has moved against Go's clock.
