@@ -31,7 +31,7 @@ func TestPowerLoss(t *testing.T) {
 		minLossyAttempts int    // This many of about eight attempts must lose a write.
 	}{
 		"running": {"bare Everysec", "sleep 1300ms", waitForFsyncSteps + "\n sleep 300ms", 2},
-		"paused":  {"bare Everysec", "", "sleep 1700ms \n Pause \n sleep 100ms", 1},
+		"paused":  {"bare Everysec", "sleep 100ms", waitForFsyncSteps + "\n sleep 300ms \n Pause \n sleep 100ms", 1},
 		"always":  {"bare Always", "sleep 300ms", "", 0},
 		// A rewritten AOF is a new file, so truncating it to the old length would discard durable writes.
 		"rewritten": {"bare Everysec", "sleep 100ms", `admin BGREWRITEAOF
@@ -76,10 +76,8 @@ func writeUntilPowerLoss(fx *fixture, early, late string) (durable, acked, kept 
 		}
 	})
 	fx.requireSteps(early)
-	if early != "" {
-		require.Eventually(fx.T, hangTimeout, "a write is acknowledged", func() bool { return last.Load() > 0 })
-		durable = last.Load()
-	}
+	require.Eventually(fx.T, hangTimeout, "a write is acknowledged", func() bool { return last.Load() > 0 })
+	durable = last.Load()
 	fx.requireSteps(late, "PowerLoss", "Running => false")
 	writer.Wait()
 	fx.requireSteps("Restart")
