@@ -170,7 +170,7 @@ func (t *fixture) waitForAllNodesToGrant(locker *redlock.Locker, name string) {
 }
 
 // assertReturnsWithin checks that f returns within limit. Outside a bubble the machine may be loaded, so the limit is
-// hangTimeout instead.
+// hangTimeout instead. A test that never runs in a bubble must use assertDoesNotHang.
 func (t *fixture) assertReturnsWithin(limit time.Duration, f func()) {
 	t.Helper()
 	if !t.inBubble {
@@ -179,6 +179,13 @@ func (t *fixture) assertReturnsWithin(limit time.Duration, f func()) {
 	began := time.Now()
 	f()
 	t.assertTrue(time.Since(began) <= limit, "the call took %v, want at most %v", time.Since(began), limit)
+}
+
+// assertDoesNotHang checks that f returns within hangTimeout. To show that f does not wait for a timeout of the Locker,
+// set that timeout to endlessTimeout.
+func (t *fixture) assertDoesNotHang(f func()) {
+	t.Helper()
+	t.assertReturnsWithin(hangTimeout, f)
 }
 
 // eventRecorder collects the events of Lockers.

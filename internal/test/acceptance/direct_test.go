@@ -13,7 +13,11 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/internal/redis/driver"
+	"github.com/quorumlock/redlock/internal/redis/goredis"
+	"github.com/quorumlock/redlock/internal/redis/wire"
 	"github.com/quorumlock/redlock/internal/test/require"
+	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 )
 
@@ -31,7 +35,6 @@ func (t *fixture) lockerReadyForDirectSend(opts ...redlock.Option) *redlock.Lock
 // cancelled Lock and an early Unlock must still return well before the node timeout.
 func TestCallsThatMustNotBlockOnAnUnresponsiveNode(t *testing.T) {
 	t.Parallel()
-	const timeout = 10 * time.Second
 	for name, call := range map[string]func(*fixture, *redlock.Locker, *redlock.Lock){
 		"a context that is cancelled": func(t *fixture, locker *redlock.Locker, _ *redlock.Lock) {
 			ctx, cancel := context.WithCancel(context.Background())
@@ -46,19 +49,61 @@ func TestCallsThatMustNotBlockOnAnUnresponsiveNode(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			runOnServers(t, 1, func(t *fixture) {
-				locker := t.lockerReadyForDirectSend(redlock.WithNodeTimeout(timeout),
-					redlock.WithMinQuarantine(minuteTTL), redlock.WithEarlyUnlock())
+				locker := t.lockerReadyForDirectSend(redlock.WithNodeTimeout(endlessTimeout),
+					redlock.WithMinQuarantine(time.Hour), redlock.WithEarlyUnlock())
 				held := t.mustAcquireEach(locker, "held")[0]
 				t.Node(0).Pause()
 				defer t.Node(0).Resume()
-				began := time.Now()
-				call(t, locker, held)
-				if took := time.Since(began); took >= timeout/2 {
-					t.Errorf("the call took %v", took)
-				}
+				t.assertDoesNotHang(func() { call(t, locker, held) })
 			})
 		})
 	}
+}
+
+// alwaysDirectClient allows direct sends on the pipes of a bubble, although the adapter allows them only on sockets.
+type alwaysDirectClient struct {
+	driver.Client
+	directSends atomic.Int64
+}
+
+func (*alwaysDirectClient) CarriesReceipts() {}
+
+func (c *alwaysDirectClient) Connect() driver.Conn {
+	return alwaysDirectConn{c.Client.Connect().(driver.DirectConn), &c.directSends}
+}
+
+type alwaysDirectConn struct {
+	driver.DirectConn
+	directSends *atomic.Int64
+}
+
+func (alwaysDirectConn) CanExchangeDirectly() bool { return true }
+
+func (c alwaysDirectConn) ExchangeDirectly(
+	ctx context.Context, commands [][]any, results []wire.Result, onWritten func(),
+) (finish func() error) {
+	c.directSends.Add(1)
+	return c.DirectConn.ExchangeDirectly(ctx, commands, results, onWritten)
+}
+
+// The deadline is between the node timeout and the stall timeout, so only the context can end the wait at that time.
+func TestDirectUnlockReturnsAtItsDeadline(t *testing.T) {
+	t.Parallel()
+	runOnFiveSimulatedNodes(t, func(t *fixture) {
+		const timeout = 400 * time.Millisecond
+		client := &alwaysDirectClient{Client: goredis.New(t.Clients()[0], defaultNodeTimeout, 0)}
+		locker := t.mustBootstrap(t.mustOpen(redlock.NewClients([]node.Client{client})))
+		t.mustUnlock(t.mustTryAcquire(locker, "loads the scripts"))
+		held := t.mustAcquireEach(locker, "held")[0]
+		t.Node(0).Pause()
+		defer t.Node(0).Resume()
+
+		client.directSends.Store(0)
+		t.assertDuration("Unlock", timeout, func() {
+			t.requireErrorMatches(held.Unlock(t.timeoutCtx(timeout)), redlock.ErrNoQuorum, context.DeadlineExceeded)
+		})
+		require.Equal(t, "direct sends", client.directSends.Load(), 1)
+	})
 }
 
 // The node is frozen during each call. A stack dump shows the direct send, which otherwise affects only the speed. The
@@ -70,7 +115,7 @@ func TestCancelledDirectSendKeepsTheConnectionAndOtherLocks(test *testing.T) {
 	n := t.Node(0)
 	client := redis.NewClient(&redis.Options{Addr: n.Addr()})
 	defer client.Close()
-	locker := t.mustBootstrap(t.mustOpen(redlock.NewUniversal(client, redlock.WithNodeTimeout(time.Minute), redlock.WithTTL(time.Hour),
+	locker := t.mustBootstrap(t.mustOpen(redlock.NewUniversal(client, redlock.WithNodeTimeout(endlessTimeout), redlock.WithTTL(time.Hour),
 		redlock.WithMaxTTL(time.Hour), redlock.WithMinQuarantine(time.Hour))))
 	defer locker.Close()
 	held := t.mustTryAcquire(locker, "held")
@@ -87,8 +132,7 @@ func TestCancelledDirectSendKeepsTheConnectionAndOtherLocks(test *testing.T) {
 		n.Pause()
 		ctx, cancel := context.WithCancel(t.ctx())
 		time.AfterFunc(20*time.Millisecond, cancel)
-		// On real servers, the helper replaces this limit with hangTimeout.
-		t.assertReturnsWithin(10*time.Second, func() {
+		t.assertDoesNotHang(func() {
 			t.requireErrorMatches(errOf(locker.Lock(ctx, "x", redlock.Wait(time.Minute))), context.Canceled)
 		})
 		length := runtime.Stack(stacks, true)

@@ -42,6 +42,8 @@ const (
 	minuteTTL = time.Minute
 	// hangTimeout limits calls and waits. It exists only to detect hangs.
 	hangTimeout = 20 * time.Second
+	// endlessTimeout is so long that a call which waits for it counts as hung.
+	endlessTimeout = 3 * hangTimeout
 	// nodeTimeout is the timeout for tests with unresponsive nodes, which have to wait for it to pass.
 	nodeTimeout = 450 * time.Millisecond
 )

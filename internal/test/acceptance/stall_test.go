@@ -281,6 +281,7 @@ func TestHungMinorityGetsOnlyTheNodeTimeout(t *testing.T) {
 }
 
 // With a single node, callers do their own round trip. They must still survive a stall and respect their context.
+// TestDirectUnlockReturnsAtItsDeadline checks the exact time.
 func TestDirectSendsDuringAStall(t *testing.T) {
 	runOnServers(t, 1, func(t *fixture) {
 		locker := t.mustBootstrap(t.mustOpen(redlock.Open(t.URLs())))
@@ -290,8 +291,7 @@ func TestDirectSendsDuringAStall(t *testing.T) {
 		time.Sleep(10 * time.Millisecond)
 		t.Node(0).Pause()
 		defer t.Node(0).Resume()
-		// On real servers, the helper replaces this limit with hangTimeout.
-		t.assertReturnsWithin(2*time.Second, func() {
+		t.assertDoesNotHang(func() {
 			t.requireErrorMatches(held.Unlock(t.timeoutCtx(400*time.Millisecond)),
 				redlock.ErrNoQuorum, context.DeadlineExceeded)
 		})
