@@ -110,7 +110,7 @@ func TestJudgeReportsThatTheFlushMissedTheLock(t *testing.T) {
 func TestDataLossPlanIsSkippedIfCoverageIsInsufficient(t *testing.T) {
 	cfg := Config{Tier: Nodes, TTL: time.Second}
 	player := Player{Play: func(context.Context, *testing.T, fault.Plan) Outcome {
-		t.Fatal("the data loss plan ran, although the random plans have tested nothing")
+		t.Error("the data loss plan ran, although the random plans have tested nothing")
 		return Outcome{}
 	}}
 	runDataLossPlan(t.Context(), cfg, player, newFound(cfg, player))

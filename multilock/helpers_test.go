@@ -101,11 +101,16 @@ func lockNames(n int) (list []string) {
 
 func (t *fixture) mustLock(set *multilock.Set, opts ...redlock.LockOption) *multilock.Lock {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	lock, err := set.Lock(ctx, opts...)
+	lock, err := t.lock(set, opts...)
 	require.NoError(t, err)
 	return lock
+}
+
+// lock waits for a set for up to a minute. Unlike mustLock, it may be called from any goroutine.
+func (t *fixture) lock(set *multilock.Set, opts ...redlock.LockOption) (*multilock.Lock, error) {
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	return set.Lock(ctx, opts...)
 }
 
 func (t *fixture) mustUnlock(lock interface{ Unlock(context.Context) error }) {
@@ -136,6 +141,11 @@ func (t *fixture) assertTrue(condition bool, format string, args ...any) {
 	}
 }
 
+func (t *fixture) assertNoError(err error) {
+	t.Helper()
+	t.assertTrue(err == nil, "unexpected error: %v", err)
+}
+
 // assertKeysReleased checks that no keys matching lock:* remain after one second. That is long enough for pending
 // releases to finish, and much shorter than the default TTL.
 func (t *fixture) assertKeysReleased() {
@@ -149,7 +159,7 @@ func (t *fixture) assertKeysReleased() {
 // runOnAllNodes runs a Redis command on every node of a site.
 func (t *fixture) runOnAllNodes(s site, words ...any) {
 	for _, n := range s.Nodes() {
-		require.NoError(t, n.Client().Do(t.Context(), words...).Err())
+		t.assertNoError(n.Client().Do(t.Context(), words...).Err())
 	}
 }
 

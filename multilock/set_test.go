@@ -185,8 +185,8 @@ func TestPermits(t *testing.T) {
 		t.requireErrorIsOnly(errOf(multilock.Permits(s, 4).TryLock(t.Context())), redlock.ErrHeld)
 		three := t.mustLock(multilock.Permits(s, 3))
 		t.requireErrorIsOnly(errOf(s.TryAcquire(t.Context())), redlock.ErrHeld)
-		time.AfterFunc(time.Second, func() { t.mustUnlock(two) })
-		time.AfterFunc(2*time.Second, func() { t.mustUnlock(three) })
+		time.AfterFunc(time.Second, func() { t.assertNoError(two.Unlock(t.Context())) })
+		time.AfterFunc(2*time.Second, func() { t.assertNoError(three.Unlock(t.Context())) })
 		t.mustUnlock(t.mustLock(all))
 		t.assertTrue(time.Since(start) >= 2*time.Second, "acquired all 5 permits while 3 were held")
 
@@ -238,12 +238,18 @@ func TestFairSet(t *testing.T) {
 	runWithTwoSites(t, func(t *fixture, a, b site) {
 		otherLocker := t.newLocker(a)
 		held := t.mustLock(multilock.New(otherLocker, "x"))
-		acquired := make(chan *multilock.Lock)
-		go func() { acquired <- t.mustLock(multilock.New(a.locker, "x", "y"), redlock.Fair()) }()
+		var fair *multilock.Lock
+		acquired := make(chan error, 1)
+		go func() {
+			var err error
+			fair, err = t.lock(multilock.New(a.locker, "x", "y"), redlock.Fair())
+			acquired <- err
+		}()
 		time.Sleep(100 * time.Millisecond)
 		t.requireErrorIsOnly(errOf(otherLocker.Lock(t.Context(), "y", redlock.Wait(time.Second/2))), redlock.ErrHeld)
 		t.mustUnlock(held)
-		t.mustUnlock(<-acquired)
+		require.NoError(t, <-acquired)
+		t.mustUnlock(fair)
 
 		t.mustUnlock(t.mustLock(multilock.Permits(a.locker.Semaphore("pool", 3), 2), redlock.Fair()))
 		joined := multilock.Join(multilock.On(a.locker, "x"), multilock.On(b.locker, "y"))

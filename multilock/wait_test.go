@@ -169,13 +169,17 @@ func TestOverlappingSets(t *testing.T) {
 					for _, i := range picked {
 						members = append(members, multilock.On(lockers[i%2], lockNames(4)[i/2]))
 					}
-					lock := t.mustLock(multilock.Join(members...))
+					lock, err := t.lock(multilock.Join(members...))
+					if err != nil {
+						t.Error(err)
+						return
+					}
 					for _, i := range picked {
 						t.assertTrue(holders[i].Add(1) == 1, "lock %d has two holders", i)
 						time.AfterFunc(time.Millisecond, func() { holders[i].Add(-1) })
 					}
 					time.Sleep(2 * time.Millisecond)
-					t.mustUnlock(lock)
+					t.assertNoError(lock.Unlock(t.Context()))
 				}
 			})
 		}
@@ -213,7 +217,7 @@ func TestSetsThatWaitAtDifferentLockersAreServedPromptly(t *testing.T) {
 		startSets()
 
 		released := time.Now()
-		sets.Go(func() { t.mustUnlock(first) })
+		sets.Go(func() { t.assertNoError(first.Unlock(t.Context())) })
 		t.mustUnlock(second)
 		sets.Wait()
 		t.assertTrue(time.Since(released) < 200*time.Millisecond,

@@ -23,7 +23,12 @@ func TestAdmissionIsFirstInFirstOut(t *testing.T) {
 	modelNodes(3, withoutObserver).run(t, func(c *client) {
 		c.setLinks(latency(20*ms, 20*ms))
 		waitForCallers := c.startCallers(3000, func(name string) error {
-			if left := time.Until(c.mustLock(c.Lock(background, name)).Until()); left < defaultValidity-100*ms {
+			lock, err := c.Lock(background, name)
+			if err != nil {
+				return err
+			}
+			c.keep(lock)
+			if left := time.Until(lock.Until()); left < defaultValidity-100*ms {
 				return fmt.Errorf("valid for %v", left)
 			}
 			return nil
@@ -173,7 +178,11 @@ func TestDistantNodesAreNotMarkedDown(t *testing.T) {
 		c.setServerLatency(110 * ms)
 		for _, n := range []int{1, 2, 10, 600} {
 			c.startCallers(n, func(name string) error {
-				lock := c.mustLock(c.TryLock(background, name))
+				lock, err := c.TryLock(background, name)
+				if err != nil {
+					return err
+				}
+				c.keep(lock)
 				time.Sleep(20 * ms)
 				return lock.Unlock(background)
 			})()
@@ -244,7 +253,7 @@ func (c *client) newOverloadedClient(during time.Duration, opts ...redlock.Optio
 					c.assertErrorIs(err, context.DeadlineExceeded, redlock.ErrNoQuorum, redlock.ErrOverloaded)
 					return
 				}
-				c.mustLock(lock, nil)
+				c.keep(lock)
 			}
 		})
 	}
@@ -318,7 +327,7 @@ func TestOverload(t *testing.T) {
 				c.assertErrorIs(err, redlock.ErrNoQuorum, redlock.ErrOverloaded)
 				break
 			}
-			c.mustLock(lock, nil)
+			c.keep(lock)
 		}
 		time.Sleep(15 * sec)
 		c.requireNoLockLost()

@@ -97,10 +97,15 @@ func (f *fleet) mustLock(lock *redlock.Lock, err error) *redlock.Lock {
 	if err != nil || lock == nil {
 		f.Fatalf("lock %v, error %v", lock, err)
 	}
+	f.keep(lock)
+	return lock
+}
+
+// keep keeps a lock reachable until the test ends. Unlike mustLock, it may be called from any goroutine.
+func (f *fleet) keep(lock *redlock.Lock) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.acquired = append(f.acquired, lock)
-	return lock
 }
 
 // assertEndedWith checks that the lock is no longer held and its Context is cancelled, both with the given cause.

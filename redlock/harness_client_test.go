@@ -77,11 +77,16 @@ func (c *client) nodes() (nodes []node.Node) {
 	return nodes
 }
 
-// mustOpen stores the result of a constructor in c, and closes the Locker when the test ends.
+// mustOpen calls adopt with the result of a constructor.
 func (c *client) mustOpen(locker *redlock.Locker, err error) *client {
 	if err != nil {
 		c.Fatal(err)
 	}
+	return c.adopt(locker)
+}
+
+// adopt stores a Locker in c, and closes it when the test ends.
+func (c *client) adopt(locker *redlock.Locker) *client {
 	c.Locker = locker
 	c.clients = append(c.clients, c)
 	c.Cleanup(func() { _ = locker.Close() })

@@ -41,7 +41,21 @@ func (c *client) lockAndUnlock(opts ...redlock.LockOption) func(name string) err
 	}
 }
 
-func (c *client) lockAndKeep(name string) error { return c.mustLock(c.Lock(background, name)).Err() }
+func (c *client) lockAndKeep(name string) error { return c.keepIfAcquired(c.Lock(background, name)) }
+
+// acquireAndKeep returns a call for startCallers that acquires a lock and holds it until the test ends.
+func (c *client) acquireAndKeep(acquire acquireFunc) func(name string) error {
+	return func(string) error { return c.keepIfAcquired(acquire(c, background)) }
+}
+
+// keepIfAcquired takes the results of an acquisition. It returns an error if that has failed or the lock is lost.
+func (c *client) keepIfAcquired(lock *redlock.Lock, err error) error {
+	if err != nil {
+		return err
+	}
+	c.keep(lock)
+	return lock.Err()
+}
 
 // expectError returns nil if err matches expected, and a non-nil error otherwise.
 func expectError(expected, err error) error {
@@ -56,7 +70,11 @@ func latestTime(times []time.Time) time.Time { return slices.MaxFunc(times, time
 // acquireAndHold returns a call for startCallers that holds "x" for d.
 func (c *client) acquireAndHold(acquire acquireFunc, d time.Duration, opts ...redlock.LockOption) func(string) error {
 	return func(string) error {
-		lock := c.mustAcquire(acquire, opts...)
+		lock, err := acquire(c, background, opts...)
+		if err != nil {
+			return err
+		}
+		c.keep(lock)
 		time.Sleep(d)
 		return lock.Unlock(background)
 	}

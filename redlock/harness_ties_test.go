@@ -44,8 +44,12 @@ func multiLockWithoutWait(c *client, job string) (handle, error) {
 // tryJoin acquires one name through c, and another through a Locker that only this call uses, on the same links.
 func tryJoin(own string) tryFunc {
 	return func(c *client, job string) (handle, error) {
+		locker, err := redlock.NewNodes(c.nodes())
+		if err != nil {
+			return nil, err
+		}
 		c.mu.Lock() // Both competitors add a Locker to the fleet.
-		other := c.withWrappedLinks(func(_ int, n *link) node.Node { return n })
+		other := (&client{fleet: c.fleet, links: c.links}).adopt(locker)
 		c.mu.Unlock()
 		return multilock.Join(multilock.On(c.Locker, job+"b"), multilock.On(other.Locker, job+own)).TryLock(background)
 	}

@@ -43,7 +43,10 @@ func TestReentrantConcurrently(t *testing.T) {
 		outer := c.mustTryLockAndSleep()
 		c.startCallers(50, func(string) error {
 			for range 20 {
-				lock := c.mustReenter(outer)
+				lock, err := blockingLock(c, outer.Context(), redlock.Reentrant())
+				if err != nil {
+					return err
+				}
 				first := startCallAfter(ms, lock.Unlock)
 				second := startCallAfter(ms, lock.Unlock)
 				c.assertTrue((first() == nil) != (second() == nil), "exactly one of two Unlocks must succeed")

@@ -27,11 +27,15 @@ func (f *fleet) requireUnreleased(err error, names ...string) {
 
 // mustLockManyConcurrently acquires the locks "many/0", "many/1" and so on.
 func (c *client) mustLockManyConcurrently(count int, opts ...redlock.LockOption) {
-	var calls sync.WaitGroup
+	c.Helper()
+	var waiters []*waiter
 	for i := range count {
-		calls.Go(func() { c.mustLock(c.Lock(background, fmt.Sprint("many/", i), opts...)) })
+		acquire := acquireNamed(fmt.Sprint("many/", i), (*redlock.Locker).Lock)
+		waiters = append(waiters, c.startAcquire(acquire, opts...))
 	}
-	calls.Wait()
+	for _, w := range waiters {
+		w.waitForLock()
+	}
 }
 
 func TestEveryCloseWaitsForTheReleases(t *testing.T) {

@@ -242,7 +242,7 @@ func (s *scenarioRunner) readHandleCall(step *scenario.Step, caller, method stri
 
 // track makes a new lock the caller's handle, and arranges for its loss to be logged.
 func (s *scenarioRunner) track(caller string, lock *redlock.Lock) {
-	s.mustLock(lock, nil)
+	s.keep(lock)
 	loss := s.beginResult(caller, "lost")
 	context.AfterFunc(lock.Context(), func() {
 		s.assertEndedWith(lock, context.Cause(lock.Context()))

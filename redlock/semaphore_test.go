@@ -79,7 +79,7 @@ func TestLargeSemaphore(t *testing.T) {
 		"Acquire": acquirePermit(redlock.MaxPermits), "TryAcquire": tryAcquirePermit(redlock.MaxPermits),
 	}, func(c *client, acquire acquireFunc) {
 		const calls = 150 // This is more than one page of a listing.
-		c.startCallers(calls, func(string) error { return c.mustAcquire(acquire).Err() })()
+		c.startCallers(calls, c.acquireAndKeep(acquire))()
 		c.assertEqual("keys", len(c.embedded.Keys("x:*")), calls)
 	})
 }
@@ -94,7 +94,7 @@ func TestBurstWithShortWaitGetsFreePermits(t *testing.T) {
 		for range 200 {
 			calls.Go(func() {
 				if lock, err := acquirePermit(1000)(c, background, redlock.Wait(20*ms)); err == nil {
-					c.mustLock(lock, nil)
+					c.keep(lock)
 				} else {
 					refused.Add(1)
 				}

@@ -81,8 +81,9 @@ func sleepingOnFailure(try acquireFunc) acquireFunc {
 func TestMultiLockYieldsToAvoidDeadlock(t *testing.T) {
 	embeddedNodes(3).run(t, func(app *client) {
 		x := app.mustAcquire(blockingLock)
+		other := app.newClient()
 		served := startCall(func(context.Context) error {
-			set, err := multiLockXAndY(app.newClient())
+			set, err := multiLockXAndY(other)
 			if err != nil {
 				return err
 			}
@@ -392,7 +393,7 @@ func TestEveryReaderIsWoken(t *testing.T) {
 		lock := f.mustAcquire(blockingLock)
 		var groups []func() []time.Time
 		for _, c := range f.newDirectClients(10) {
-			groups = append(groups, c.startCallers(40, func(string) error { return c.mustAcquire(blockingRLock).Err() }))
+			groups = append(groups, c.startCallers(40, c.acquireAndKeep(blockingRLock)))
 		}
 		time.Sleep(100 * ms)
 		f.resetStopwatch()

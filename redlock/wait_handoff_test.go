@@ -138,7 +138,12 @@ func TestCostModel(t *testing.T) {
 			for i, c := range all {
 				warm.Go(func() { // Warm up until the client is connected and subscribed.
 					own := acquireNamed(fmt.Sprint(i), (*redlock.Locker).Lock)
-					lock := c.mustAcquire(own)
+					lock, err := own(c, background)
+					if err != nil {
+						c.Error(err)
+						return
+					}
+					c.keep(lock)
 					time.Sleep(3 * sec) // A distant node that was marked down recovers.
 					c.assertErrorIs(c.acquireErr(own, redlock.Wait(600*ms)), redlock.ErrHeld)
 					c.unlock(lock)

@@ -145,11 +145,12 @@ func TestKillUnderLoad(t *testing.T) {
 	// The test runs on all kinds of fleet, with Persist(Always). In a step, "soon" retries until the command succeeds.
 	forEachFleet(t, "all Always", func(fx *fixture) {
 		ctx, stop := context.WithCancel(fx.Context())
+		scripts := strings.Repeat("EVAL return␣redis.call('INCR','n') 0 | ", 20)
 		var busy sync.WaitGroup
 		for range 4 {
 			busy.Go(func() {
 				for ; ctx.Err() == nil; time.Sleep(time.Millisecond) {
-					fx.runText("client " + strings.Repeat("EVAL return␣redis.call('INCR','n') 0 | ", 20) + "PING")
+					_, _ = fx.sendPipeline(fx.clients["client"], scripts+"PING") // The restarts make some of them fail.
 				}
 			})
 		}

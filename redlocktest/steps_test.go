@@ -34,6 +34,8 @@ type fixture struct {
 	conns map[string]net.Conn
 	// stopwatchStart is the time of the last "watch" step.
 	stopwatchStart time.Time
+	// tapCalls counts the calls of the node's methods that taps have completed.
+	tapCalls atomic.Int64
 
 	mu sync.Mutex
 	// seen holds the commands that the tap has recorded at each Point. It is guarded by mu.
@@ -59,11 +61,6 @@ func (fx *fixture) selectNode(i int) {
 		"hasty":  withoutRetries,
 		"single": withoutRetries.Conn(),
 	}
-}
-
-// runText parses a step and runs it like runStep.
-func (fx *fixture) runText(text string) string {
-	return fx.runStep(scenario.NewStep(fx.T, "step", text))
 }
 
 // runStep runs a step, and returns its result, error or panic as text.
@@ -105,6 +102,8 @@ func (fx *fixture) dispatch(step *scenario.Step) (any, error) {
 		return fmt.Sprintf("%+v", fx.fleet.Abilities()), nil
 	case "tap":
 		fx.node.Tap(fx.readTap(step))
+	case "tapcalls":
+		return fx.tapCalls.Load(), nil
 	case BeforeSend.String(), BeforeReply.String():
 		fx.mu.Lock()
 		defer fx.mu.Unlock()
@@ -121,7 +120,7 @@ func (fx *fixture) dispatch(step *scenario.Step) (any, error) {
 	case "ahead":
 		return nil, checkClockOffset(fx.T, fx.node, step.Duration())
 	default:
-		return fx.callMethod(verb, step)
+		return fx.readMethodCall(verb, step)()
 	}
 	return nil, nil
 }
@@ -161,8 +160,9 @@ func splitArguments(command string) (args []any) {
 	return args
 }
 
-// callMethod calls the named method of the node. If the method has a parameter, the step supplies a duration.
-func (fx *fixture) callMethod(name string, step *scenario.Step) (any, error) {
+// readMethodCall returns a call of the named method of the node, which may run on any goroutine. If the method has a
+// parameter, the step supplies a duration.
+func (fx *fixture) readMethodCall(name string, step *scenario.Step) func() (any, error) {
 	method := reflect.ValueOf(fx.node).MethodByName(name)
 	if !method.IsValid() {
 		step.Fatalf("unknown verb %q", name)
@@ -172,12 +172,14 @@ func (fx *fixture) callMethod(name string, step *scenario.Step) (any, error) {
 		args = append(args, reflect.ValueOf(step.Duration()))
 	}
 	step.Done()
-	results := method.Call(args)
-	if len(results) == 0 {
-		return nil, nil
+	return func() (any, error) {
+		results := method.Call(args)
+		if len(results) == 0 {
+			return nil, nil
+		}
+		err, _ := results[0].Interface().(error)
+		return results[0].Interface(), err
 	}
-	err, _ := results[0].Interface().(error)
-	return results[0].Interface(), err
 }
 
 // useRawConnection runs a step on the named connection, which bypasses go-redis.
@@ -306,9 +308,12 @@ func (fx *fixture) readTapReaction(step *scenario.Step) func(Command) Action {
 	if !reflect.ValueOf(fx.node).MethodByName(step.Peek()).IsValid() {
 		step.Fatalf("%q is not a fate, a delay or a method of the node", step.Peek())
 	}
-	call := step.Rest()
+	call := fx.readMethodCall(step.Word(), step)
 	return func(Command) Action {
-		fx.requireSteps(call)
+		if _, err := call(); err != nil {
+			fx.Errorf("%s: %s: %v", step.Position, step.Text, err)
+		}
+		fx.tapCalls.Add(1)
 		return Action{}
 	}
 }

@@ -135,8 +135,16 @@ func TestBatchFollowsADirectSend(t *testing.T) {
 	t.Parallel()
 	runSimulated(t, func(f *nodeFixture) {
 		f = f.newDirectSendNode("", "2ms" /* one-way delay */)
-		go f.sendAndRequireBlockedFor("acquire k mine", 4*time.Millisecond)
+		acquire := f.parseRequest(splitWords("acquire k mine"))
+		protocol.AllowDirectSend(&acquire)
+		blocked := make(chan time.Duration, 1)
+		go func() {
+			began := time.Now()
+			f.Send(acquire, func(protocol.Reply) {})
+			blocked <- time.Since(began)
+		}()
 		f.run("sleep 1ms")
 		f.run("release k mine -> granted after=4ms")
+		require.Equal(f.t, "the time in Send", <-blocked, 4*time.Millisecond)
 	})
 }

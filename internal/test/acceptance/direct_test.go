@@ -115,8 +115,8 @@ func TestCancelledDirectSendKeepsTheConnectionAndOtherLocks(test *testing.T) {
 	n := t.Node(0)
 	client := redis.NewClient(&redis.Options{Addr: n.Addr()})
 	defer client.Close()
-	locker := t.mustBootstrap(t.mustOpen(redlock.NewUniversal(client, redlock.WithNodeTimeout(endlessTimeout), redlock.WithTTL(time.Hour),
-		redlock.WithMaxTTL(time.Hour), redlock.WithMinQuarantine(time.Hour))))
+	locker := t.mustBootstrap(t.mustOpen(redlock.NewUniversal(client, redlock.WithNodeTimeout(endlessTimeout),
+		redlock.WithTTL(time.Hour), redlock.WithMaxTTL(time.Hour), redlock.WithMinQuarantine(time.Hour))))
 	defer locker.Close()
 	held := t.mustTryAcquire(locker, "held")
 	countConnections := func() string {

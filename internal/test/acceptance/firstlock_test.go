@@ -173,8 +173,10 @@ func TestForceBootstrap(t *testing.T) {
 		runOnFiveSimulatedNodes(t, func(t *fixture) {
 			locker := t.plainLocker()
 			t.Node(4).Delay(50 * time.Millisecond)
-			time.AfterFunc(10*time.Millisecond, func() { t.restartEmpty(t.Node(0)) })
+			restarted := make(chan error, 1)
+			time.AfterFunc(10*time.Millisecond, func() { restarted <- t.Node(0).RestartEmpty() })
 			t.assertTrue(locker.ForceBootstrap(t.ctx()) != nil, "no error")
+			require.NoError(t, <-restarted)
 			t.assertTrue(!t.epoch(0).CaughtUp, "the node votes")
 		}, redlocktest.Proxied())
 	})

@@ -104,7 +104,11 @@ func TestPrefixIsFoundOnNodesThatWereDownAtFirst(t *testing.T) {
 		fleet := newFleet(t)
 		for _, n := range fleet.Nodes() {
 			n.Kill()
-			time.AfterFunc(time.Second, func() { require.NoError(t, n.Restart()) })
+			time.AfterFunc(time.Second, func() {
+				if err := n.Restart(); err != nil {
+					t.Error(err)
+				}
+			})
 		}
 		first := newLocker(t, newClients(t, fleet, keyAffixHook(prefix, "")))
 		second := newLocker(t, newClients(t, fleet, keyAffixHook(prefix, "")))

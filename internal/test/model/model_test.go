@@ -122,12 +122,14 @@ func (comp *comparer) compare(words []any, server node.Result) {
 		format = func(r node.Result) string { return fmt.Sprintf("%+v", node.ParseReply(c.Requests[0], r, c.Rules)) }
 	}
 	comp.log = append(comp.log, fmt.Sprintf("%v %s %v -> %s", time.Now().Format("05.000"), opName, words[2:], format(server)))
-	comp.requireSame(format(server), format(comp.model.Do(words)))
+	comp.assertSame(format(server), format(comp.model.Do(words)))
 }
 
-func (comp *comparer) requireSame(server, model string) {
-	if server != model {
-		comp.t.Fatalf("%s\nserver: %s\nmodel:  %s", strings.Join(comp.log[max(0, len(comp.log)-30):], "\n"), server, model)
+// assertSame reports only the first difference, because the others follow from it. It cannot stop the test, since the
+// hook runs on a goroutine of the node.
+func (comp *comparer) assertSame(server, model string) {
+	if server != model && !comp.t.Failed() {
+		comp.t.Errorf("%s\nserver: %s\nmodel:  %s", strings.Join(comp.log[max(0, len(comp.log)-30):], "\n"), server, model)
 	}
 }
 
@@ -155,6 +157,7 @@ func (comp *comparer) subscribe() *redis.PubSub {
 }
 
 // requireSameMessages checks that the server and the model have published the same messages since the last call.
+// It also stops the test if any earlier result has differed.
 func (comp *comparer) requireSameMessages(sub *redis.PubSub) {
 	synctest.Wait()
 	var serverMessages []string
@@ -162,9 +165,12 @@ func (comp *comparer) requireSameMessages(sub *redis.PubSub) {
 		serverMessages = append(serverMessages, (<-sub.Channel()).Payload)
 	}
 	comp.betweenRequests(func() {
-		comp.requireSame(fmt.Sprintf("%q", serverMessages), fmt.Sprintf("%q", comp.modelMessages))
+		comp.assertSame(fmt.Sprintf("%q", serverMessages), fmt.Sprintf("%q", comp.modelMessages))
 		comp.modelMessages = nil
 	})
+	if comp.t.Failed() {
+		comp.t.FailNow()
+	}
 }
 
 // TestModel sends the same random requests to the real Lua scripts and to the model, mixed with flushes, backups and
