@@ -48,13 +48,9 @@ func TestOnlyATestOfBehaviourCatchesALuaMutation(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	names, err := listTests(binary, ".")
-	if err != nil {
-		t.Fatal(err)
-	}
 	dropped := luaMutations("x.lua", "g()")[0]
 	for name, want := range map[string]bool{"TestSampleThatComparesText": false, "TestSampleThatNeedsTheCall": true} {
-		sample := &test{binary: binary, name: name, namesInBinary: names}
+		sample := &test{binary: binary, name: name}
 		if got := sample.catches(dropped); got != want {
 			t.Errorf("%s catches the mutation: %t, want %t", name, got, want)
 		}

@@ -1,5 +1,5 @@
-// Mutants is a mutation testing tool for the quick tests. It selects a seeded sample of one-line mutations of the
-// library, and looks for a test that fails with each. Run it from the module root:
+// Mutants is a mutation testing tool for the default and the slow tests. It selects a seeded sample of one-line
+// mutations of the library, and looks for a test that fails with each. Run it from the module root:
 //
 //	go run ./internal/test/mutants > before.txt
 //	go run ./internal/test/mutants -again before.txt   # after tests were changed

@@ -22,8 +22,6 @@ type test struct {
 	// binary is the path of the compiled tests of the package.
 	binary string
 	name   string
-	// namesInBinary are the names of all tests of the package.
-	namesInBinary []string
 	// passes is true if the test passes without a mutation.
 	passes bool
 	// reachedMutations are the numbers of the mutations whose switches the test reaches.
@@ -68,7 +66,7 @@ func buildTests(workDir, overlay string, packages []goPackage) ([]*test, error) 
 		}
 		for _, name := range names {
 			if name != *skippedTest {
-				tests = append(tests, &test{dir: pkg.Dir, binary: binary, name: name, namesInBinary: names, timeout: 10 * time.Minute})
+				tests = append(tests, &test{dir: pkg.Dir, binary: binary, name: name, timeout: 10 * time.Minute})
 			}
 		}
 	}
@@ -174,14 +172,12 @@ func (t *test) failsTwice(variable string) bool {
 	return true
 }
 
-// run runs the test in a process of its own, with one more environment variable. It skips all other
-// tests, because choosing this one with -run would enable the slow tests; see package slowtest.
+// run runs the test in a process of its own, with one more environment variable. Choosing the test
+// with -run also enables it if it is slow; see package slowtest.
 func (t *test) run(variable string) *os.ProcessState {
-	others := slices.DeleteFunc(slices.Clone(t.namesInBinary), func(name string) bool { return name == t.name })
-	skipOthers := "-test.skip=^(" + strings.Join(others, "|") + ")$"
-	cmd := exec.Command(t.binary, skipOthers, "-test.failfast", "-test.timeout="+t.timeout.String())
+	cmd := exec.Command(t.binary, "-test.run=^"+t.name+"$", "-test.failfast", "-test.timeout="+t.timeout.String())
 	cmd.Dir = t.dir
-	cmd.Env = append(os.Environ(), "REDLOCK_TEST_SLOW=", "REDLOCK_TEST_LONG=", variable)
+	cmd.Env = append(os.Environ(), "REDLOCK_TEST_LONG=", variable)
 	err := cmd.Run()
 	if cmd.ProcessState == nil { // The process did not start.
 		log.Fatal(err)
