@@ -12,9 +12,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redis/go-redis/v9"
+
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/multilock"
+	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -26,12 +29,18 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
+// defaultTTL is the library's default. Only tests that wait for the TTL to pass use shortTTL.
+const (
+	defaultTTL = 10 * time.Second
+	shortTTL   = 4 * time.Second
+)
+
 // startFleet starts and bootstraps five independent masters. It returns them with a function that opens a new Locker.
 func startFleet(t *testing.T, ttl time.Duration) (*redlocktest.Fleet, func(...redlock.Option) *redlock.Locker) {
 	t.Parallel()
-	var opts []redlocktest.Option
+	opts := []redlocktest.Option{redlocktest.Tapped()}
 	if redlocktest.HasServer() {
-		opts = append(opts, redlocktest.Processes(), redlocktest.Proxied())
+		opts = append(opts, redlocktest.Processes())
 	}
 	fleet := redlocktest.New(t, 5, opts...)
 	open := func(extra ...redlock.Option) *redlock.Locker {
@@ -57,7 +66,7 @@ func startFleet(t *testing.T, ttl time.Duration) (*redlocktest.Fleet, func(...re
 
 // At most one client holds a lock at any time, even while a minority of the nodes is killed.
 func TestOneHolderAtATime(t *testing.T) {
-	fleet, open := startFleet(t, 4*time.Second)
+	fleet, open := startFleet(t, defaultTTL)
 	var holders, maxHolders, done atomic.Int32
 	var maxMu sync.Mutex // It makes the Load and Store of maxHolders one step.
 	var wg sync.WaitGroup
@@ -92,12 +101,12 @@ func TestOneHolderAtATime(t *testing.T) {
 
 // A held lock is still renewed after a minority of the nodes fails, and other clients receive ErrHeld.
 func TestSurvivesAMinority(t *testing.T) {
-	fleet, open := startFleet(t, 2*time.Second)
+	fleet, open := startFleet(t, shortTTL)
 	lock, err := open().Lock(ctx, "deploy")
 	require.NoError(t, err)
 	fleet.Node(3).Kill()
 	fleet.Node(4).Pause()
-	time.Sleep(3 * time.Second) // This is longer than the TTL.
+	time.Sleep(shortTTL + time.Second)
 	require.NoError(t, lock.Err())
 	if _, err := open().TryLock(ctx, "deploy"); !errors.Is(err, redlock.ErrHeld) {
 		t.Errorf("TryLock by another client: got %v, want ErrHeld", err)
@@ -107,16 +116,86 @@ func TestSurvivesAMinority(t *testing.T) {
 
 // Locks cannot be acquired without a quorum, and the error identifies the nodes that failed.
 func TestNoQuorum(t *testing.T) {
-	fleet, open := startFleet(t, 2*time.Second)
+	fleet, open := startFleet(t, defaultTTL)
 	locker := open()
 	for i := range 3 {
 		fleet.Node(i).Kill()
 	}
 	_, err := locker.TryLock(ctx, "deploy")
-	var node *redlock.NodeError
-	if !errors.Is(err, redlock.ErrNoQuorum) || !errors.As(err, &node) {
+	var nodeErr *redlock.NodeError
+	if !errors.Is(err, redlock.ErrNoQuorum) || !errors.As(err, &nodeErr) {
 		t.Errorf("got %v, want ErrNoQuorum with a NodeError", err)
 	}
+}
+
+// Two nodes are killed during an acquisition, just before or just after they grant the lock. The other three nodes
+// are a quorum, so the call succeeds and excludes other clients.
+func TestAcquisitionSurvivesKilledMinority(t *testing.T) {
+	t.Parallel()
+	for _, point := range []redlocktest.Point{redlocktest.BeforeSend, redlocktest.BeforeReply} {
+		t.Run(point.String(), func(t *testing.T) {
+			fleet, open := startFleet(t, defaultTTL)
+			mine, other := open(), open()
+			killDuringAcquisition(fleet, 2, point)
+			lock, err := mine.Lock(ctx, "deploy")
+			require.NoError(t, err)
+			if _, err := other.TryLock(ctx, "deploy"); !errors.Is(err, redlock.ErrHeld) {
+				t.Errorf("TryLock by another client: got %v, want ErrHeld", err)
+			}
+			require.NoError(t, lock.Unlock(ctx))
+		})
+	}
+}
+
+// Three nodes are killed after they have granted a lock, but before they reply. The call fails, and removes its keys
+// from the other two nodes.
+func TestAcquisitionFailsWithKilledMajority(t *testing.T) {
+	fleet, open := startFleet(t, time.Minute) // The keys must not disappear by expiring.
+	locker := open(redlock.WithNodeTimeout(defaultTTL / 4))
+	killDuringAcquisition(fleet, 3, redlocktest.BeforeReply)
+	if _, err := locker.TryLock(ctx, "deploy"); !errors.Is(err, redlock.ErrNoQuorum) {
+		t.Fatalf("got %v, want ErrNoQuorum", err)
+	}
+	for _, n := range fleet.Nodes()[3:] {
+		require.Eventually(t, 30*time.Second, n.Addr()+" no longer has the lock", func() bool {
+			return errors.Is(n.Client().Get(ctx, "deploy").Err(), redis.Nil)
+		})
+	}
+}
+
+// killDuringAcquisition kills the first count nodes when an acquire request reaches the given point. The other nodes
+// delay their replies until then, so that the acquisition cannot finish earlier. The killed nodes in turn wait until
+// the others have executed the request, so that it cannot be abandoned before it is sent.
+func killDuringAcquisition(fleet *redlocktest.Fleet, count int, point redlocktest.Point) {
+	var executed, killed sync.WaitGroup
+	executed.Add(len(fleet.Nodes()) - count)
+	killed.Add(count)
+	for _, n := range fleet.Nodes()[:count] {
+		onFirstAcquire(n, point, func() {
+			executed.Wait()
+			n.Kill()
+			killed.Done()
+		})
+	}
+	for _, n := range fleet.Nodes()[count:] {
+		onFirstAcquire(n, redlocktest.BeforeReply, func() {
+			executed.Done()
+			killed.Wait()
+		})
+	}
+}
+
+// onFirstAcquire calls action when the first acquire request for a node reaches the given point. The request continues
+// after action returns.
+func onFirstAcquire(n *redlocktest.Node, point redlocktest.Point, action func()) {
+	actOnce := sync.OnceFunc(action)
+	n.Tap(func(command redlocktest.Command) redlocktest.Action {
+		op, _, isRecognised := node.Recognise(command.Args())
+		if isRecognised && op == node.Acquire && command.Point == point {
+			actOnce()
+		}
+		return redlocktest.Action{}
+	})
 }
 
 // A node that restarts without its data is quarantined until the locks it lost have expired, so it cannot grant them
@@ -143,7 +222,7 @@ func TestRestartedNodeDoesNotVote(t *testing.T) {
 
 // Fencing tokens increase with every acquisition of a lock, so a data store can reject stale writes.
 func TestTokensRise(t *testing.T) {
-	fleet, open := startFleet(t, 2*time.Second)
+	fleet, open := startFleet(t, defaultTTL)
 	lockers := []*redlock.Locker{open(), open()}
 	var last uint64
 	for i := range 20 {
@@ -163,7 +242,7 @@ func TestTokensRise(t *testing.T) {
 // A holder that is partitioned from the nodes detects the loss by its Until deadline, before another client can acquire
 // the lock. Reason reports the cause.
 func TestLossIsSignalledInTime(t *testing.T) {
-	fleet, open := startFleet(t, 2*time.Second)
+	fleet, open := startFleet(t, shortTTL)
 	lock, err := open().Lock(ctx, "deploy")
 	require.NoError(t, err)
 	for _, n := range fleet.Nodes() {
@@ -173,15 +252,15 @@ func TestLossIsSignalledInTime(t *testing.T) {
 	if now := time.Now(); context.Cause(lock.Context()) != redlock.ErrLost || lock.Until().After(now) {
 		t.Errorf("%v, and Until is %v ahead", context.Cause(lock.Context()), lock.Until().Sub(now))
 	}
-	var node *redlock.NodeError
-	if !errors.As(lock.Reason(), &node) {
+	var nodeErr *redlock.NodeError
+	if !errors.As(lock.Reason(), &nodeErr) {
 		t.Errorf("got the reason %v, want a NodeError", lock.Reason())
 	}
 }
 
 // Waiters are notified when the lock is released, and Fair serves them in arrival order.
 func TestWaitersAreServedInOrder(t *testing.T) {
-	fleet, open := startFleet(t, 10*time.Second)
+	fleet, open := startFleet(t, defaultTTL)
 	lock, err := open().Lock(ctx, "report")
 	require.NoError(t, err)
 	got := make(chan int, 3)
@@ -218,7 +297,7 @@ func waitForQueuedWaiters(t *testing.T, fleet *redlocktest.Fleet, name string, c
 
 // A shared lock admits multiple readers and excludes writers. A writer can downgrade without releasing the lock.
 func TestReadersShare(t *testing.T) {
-	_, open := startFleet(t, 4*time.Second)
+	_, open := startFleet(t, defaultTTL)
 	a, b := open(), open()
 	writer, err := a.Lock(ctx, "config")
 	require.NoError(t, err)
@@ -234,7 +313,7 @@ func TestReadersShare(t *testing.T) {
 
 // A semaphore never has more holders than permits.
 func TestPermits(t *testing.T) {
-	_, open := startFleet(t, 4*time.Second)
+	_, open := startFleet(t, defaultTTL)
 	gpu := open().Semaphore("gpu", 2)
 	first, err := gpu.Acquire(ctx)
 	require.NoError(t, err)
@@ -252,7 +331,7 @@ func TestPermits(t *testing.T) {
 
 // A multi-lock acquires either all of its locks or none, regardless of the order in which they are listed.
 func TestMultiLocksAreAllOrNone(t *testing.T) {
-	_, open := startFleet(t, 4*time.Second)
+	_, open := startFleet(t, defaultTTL)
 	locker := open()
 	both, err := multilock.New(locker, "alice", "bob").Lock(ctx)
 	require.NoError(t, err)
