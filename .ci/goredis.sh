@@ -8,7 +8,7 @@ go_redis_packages=(./internal/redis/{goredis,goredis/neweroptions,goredis/usercl
 # with_newest_go_redis runs a command in the bench module's workspace, whose go-redis version Dependabot keeps current.
 # A copy of go.mod would not work, because staticcheck fails with -modfile.
 with_newest_go_redis() {
-	REDLOCK_TEST_SLOW='' GOWORK=$(workspace_of ./bench) GOFLAGS="$GOFLAGS -tags=newestgoredis" "$@"
+	GOWORK=$(workspace_of ./bench) GOFLAGS="$GOFLAGS -tags=newestgoredis" "$@"
 }
 
 lint_newest_go_redis() {
@@ -55,7 +55,7 @@ test_go_redis_version() {
 	cp go.mod "$copy.mod" &&
 		cp go.sum "$copy.sum" &&
 		GOWORK=off go get -modfile="$copy.mod" "$go_redis@$version" &&
-		REDLOCK_TEST_SLOW='' GOWORK=off GOFLAGS="$GOFLAGS -modfile=$copy.mod -tags=$tags" test_go_redis
+		GOWORK=off GOFLAGS="$GOFLAGS -modfile=$copy.mod -tags=$tags" test_go_redis
 }
 
 # test_go_redis_versions tests the given versions, or else all supported ones. It continues after a failure, because the

@@ -138,6 +138,7 @@ func TestPlanCannotEraseUserNodes(t *testing.T) {
 
 // This test runs ExampleAttack in simulated time. In real time it would take ten seconds.
 func TestAttackPassesThisLibrary(t *testing.T) {
+	slowtest.SkipUnlessEnabledOrRace(t)
 	inSimulatedTime(t, func(t *testing.T) {
 		fleet := redlocktest.New(t, 5, redlocktest.Tapped(), redlocktest.Piped())
 		found, err := Attack(t.Context(), fleet, Config{TTL: 400 * time.Millisecond, Dir: Dir(t)},

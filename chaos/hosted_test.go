@@ -27,6 +27,7 @@ func hostedFloors(n int) check.Tally {
 // Leader election must survive the faults of managed services: closed connections, endpoint failovers and
 // authentication failures.
 func TestLeaderOnHostedEndpoints(t *testing.T) {
+	slowtest.SkipUnlessEnabledOrRace(t)
 	n := cmp.Or(*seedCount, scaledPlanCount(seeds.ShortOrLong(9, 200)))
 	floors := hostedFloors(n)
 	floors.Lost = n / 4

@@ -14,11 +14,13 @@ import (
 	"github.com/quorumlock/redlock/chaos/history"
 	"github.com/quorumlock/redlock/chaos/sim"
 	"github.com/quorumlock/redlock/internal/test/require"
+	"github.com/quorumlock/redlock/internal/test/slowtest"
 )
 
 const emptyHeader = `{"version":1,"plan":"","lock":"redlock"}` + "\n"
 
 func TestGeneratedPlansAreWithinTheLimits(t *testing.T) {
+	slowtest.SkipUnlessEnabledOrRace(t)
 	for seed := range uint64(scaledPlanCount(300)) {
 		for _, tier := range []Tier{Sim, Stack, Processes} {
 			for _, kinds := range [][]fault.Kind{nil, Kinds(tier)} {

@@ -12,11 +12,13 @@ import (
 	"github.com/quorumlock/redlock/chaos/check"
 	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/internal/seeds"
+	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
 // Held locks must survive routine restarts and stalls, and acquisitions may pause only briefly.
 func TestMaintenanceInSimulatedTime(t *testing.T) {
+	slowtest.SkipUnlessEnabledOrRace(t)
 	for tier, plans := range map[Tier]int{Sim: seeds.ShortOrLong(18, 400), Stack: seeds.ShortOrLong(6, 60)} {
 		n := cmp.Or(*seedCount, scaledPlanCount(plans))
 		floors := check.Tally{Renewed: 6 * n, Refused: 20 * n, Writes: 6 * n, Faults: map[fault.Kind]int{fault.KillKeep: n / 2, fault.Pause: n / 10}}

@@ -17,6 +17,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/history"
 	"github.com/quorumlock/redlock/chaos/report"
 	"github.com/quorumlock/redlock/internal/test/require"
+	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -241,6 +242,7 @@ func TestKeepLimitsSavedPlans(t *testing.T) {
 }
 
 func TestJudgePassesThisLibraryUnderRestarts(t *testing.T) {
+	slowtest.SkipUnlessEnabledOrRace(t)
 	inSimulatedTime(t, func(t *testing.T) {
 		const ttl = 400 * time.Millisecond
 		fleet := redlocktest.New(t, 3, redlocktest.Piped())

@@ -14,6 +14,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/internal/seeds"
 	"github.com/quorumlock/redlock/chaos/sim"
 	"github.com/quorumlock/redlock/chaos/workload"
+	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/redlock"
 )
 
@@ -180,6 +181,7 @@ func TestSim(t *testing.T) {
 // TestStack runs generated plans through go-redis and the Lua scripts, in simulated time. Every plan must pass, and
 // together they must meet the coverage minimums.
 func TestStack(t *testing.T) {
+	slowtest.SkipUnlessEnabledOrRace(t)
 	n := cmp.Or(*seedCount, scaledPlanCount(seeds.ShortOrLong(30, 450)))
 	thirties := n / 30 // Rare events are not required of fewer than 30 plans.
 	c := assertSeedsPass(t, Stack, n, check.Tally{
@@ -213,6 +215,7 @@ func TestOffersToDepartedWaitersCauseFewRequests(t *testing.T) {
 
 // The search that long runs use for rare combinations, here Detach with a flush, stops at the first matching plan.
 func TestRarePairSearchStopsAtFirstMatch(t *testing.T) {
+	slowtest.SkipUnlessEnabledOrRace(t)
 	c := newCoverage(Sim, 0)
 	pair := check.Pair{Feature: string(fault.DetachFeature), Other: string(fault.Flush)}
 	c.runUntilPairOccurs(t, pair)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/test/require"
+	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/leader"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
@@ -111,6 +112,7 @@ func TestCancellationAndCloseEndTheBackoff(t *testing.T) {
 
 // Each of fifty candidates leads only rarely, even if all of them resign after a few milliseconds.
 func TestFiftyCandidatesBackOffDuringAnOutage(t *testing.T) {
+	slowtest.SkipUnlessEnabledOrRace(t)
 	const (
 		candidates = 50
 		outage     = 10 * time.Second

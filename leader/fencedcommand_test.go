@@ -9,6 +9,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/test/require"
+	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/leader"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -18,6 +19,7 @@ const olderToken, newerToken = 7, 8
 
 // While a hash slot migrates, FenceRedis must not execute a command on a server that lacks one of its keys.
 func TestFenceRedisDuringSlotMigration(t *testing.T) {
+	slowtest.SkipUnlessEnabledOrRace(t)
 	cluster := redlocktest.NewCluster(t, 3)
 	ctx, client := t.Context(), cluster.Client()
 	for name, movedKeys := range map[string][]string{
@@ -61,6 +63,7 @@ func TestFenceRedisDuringSlotMigration(t *testing.T) {
 
 // A migration does not interrupt FenceRedis while all its keys are on one server, even with a hook.
 func TestFenceRedisContinuesDuringSlotMigration(t *testing.T) {
+	slowtest.SkipUnlessEnabledOrRace(t)
 	cluster := redlocktest.NewCluster(t, 3)
 	ctx := t.Context()
 	for _, prefix := range []string{"", "shop:"} {

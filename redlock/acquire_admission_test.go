@@ -193,6 +193,7 @@ func TestDistantNodesAreNotMarkedDown(t *testing.T) {
 
 // TryLock does not queue behind thousands of waiters that were just woken.
 func TestTryLockIsNotDelayedByWokenWaiters(t *testing.T) {
+	slowtest.SkipUnlessEnabledOrRace(t)
 	t.Parallel()
 	embeddedNodes(1, withoutObserver).run(t, func(c *client) {
 		holder := c.newClient(withoutObserver)

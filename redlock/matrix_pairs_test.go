@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/multilock"
 	"github.com/quorumlock/redlock/redlock"
 )
@@ -27,6 +28,7 @@ import (
 //
 // In a case name, the delay is a duration, "afterwards" (afterFirstReturns) or "often" (beforeEachRenewal).
 func TestConcurrentCallPairs(t *testing.T) {
+	slowtest.SkipUnlessEnabledOrRace(t)
 	var mu sync.Mutex
 	found := make(violationReport)
 	cases := 0

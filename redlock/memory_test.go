@@ -12,6 +12,7 @@ import (
 	"weak"
 
 	"github.com/quorumlock/redlock/internal/test/racecrash"
+	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 	"github.com/quorumlock/redlock/redlock"
@@ -110,6 +111,7 @@ func causeOutages(fleet *redlocktest.Fleet) {
 }
 
 func TestHeapShrinksAfterOutages(t *testing.T) {
+	slowtest.SkipUnlessEnabledOrRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		fleet := redlocktest.New(t, 3, redlocktest.Piped())
 		_ = fleet.Locker(t).Close() // It skips the first quarantine.

@@ -205,6 +205,7 @@ func TestNeverMoreThanPermits(t *testing.T) {
 // The permit limit also holds with wait queues, while messages are lost or duplicated late, nodes restart without data,
 // and waiters give up at random times.
 func TestNeverMoreThanPermitsWithQueues(t *testing.T) {
+	slowtest.SkipUnlessEnabledOrRace(t)
 	t.Parallel()
 	for permits := 1; permits <= 3; permits++ {
 		embeddedNodes(5-permits%2*2).subtest(t, fmt.Sprint(permits), func(f *client) {

@@ -521,6 +521,7 @@ func countServedUnderOverload(f *client, acquire acquireAnyFunc, limit func() (c
 // A queue must make progress even if its first waiters are always about to give up, whether by deadline or
 // cancellation. A call starts every 2 ms, and successes are counted for 200 ms once a backlog has built up.
 func TestQueueProgressesWhileWaitersTimeOut(t *testing.T) {
+	slowtest.SkipUnlessEnabledOrRace(t)
 	t.Parallel()
 	const timeout = 100 * ms
 	limits := map[string]func() (context.Context, context.CancelFunc){

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/test/require"
+	"github.com/quorumlock/redlock/internal/test/slowtest"
 )
 
 // clockReading is the time that a node reported, with bounds on the real time of the reading. The bounds keep a slow
@@ -40,6 +41,7 @@ func checkClockOffset(t *testing.T, n *Node, d time.Duration) error {
 
 // ClockRate scales both TIME and key expiry. The accumulated drift survives a restart, and SetClock adds to it.
 func TestClockRate(t *testing.T) {
+	slowtest.SkipUnlessEnabledOrRace(t)
 	t.Parallel()
 	RequireFaketime(t)
 	const slack = 0.005

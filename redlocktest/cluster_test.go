@@ -11,6 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/test/require"
+	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
@@ -85,6 +86,7 @@ func TestClusterIsReadyImmediately(t *testing.T) {
 }
 
 func TestClusterReplacesAMasterThatIsKilledOrPaused(t *testing.T) {
+	slowtest.SkipUnlessEnabledOrRace(t)
 	t.Parallel()
 	cluster := newReplicatedCluster(t)
 	first := cluster.MasterOf(slotOfB)
@@ -115,6 +117,7 @@ func TestClusterReplacesAMasterThatIsKilledOrPaused(t *testing.T) {
 // CutBus partitions a master from its cluster, but not from clients. The master keeps accepting writes, which must not
 // reach the promoted replica.
 func TestClusterPartitionedMasterLosesItsWrites(t *testing.T) {
+	slowtest.SkipUnlessEnabledOrRace(t)
 	t.Parallel()
 	// The long node timeout prevents automatic failovers.
 	cluster := redlocktest.NewCluster(t, 3, redlocktest.ClusterReplicas(1), redlocktest.ClusterNodeTimeout(time.Minute))
@@ -134,6 +137,7 @@ func TestClusterPartitionedMasterLosesItsWrites(t *testing.T) {
 }
 
 func TestClusterReplicaThatFellBehindTakesOver(t *testing.T) {
+	slowtest.SkipUnlessEnabledOrRace(t)
 	t.Parallel()
 	cluster := newReplicatedCluster(t)
 	master := cluster.MasterOf(slotOfB)
@@ -156,6 +160,7 @@ func TestClusterReplicaThatFellBehindTakesOver(t *testing.T) {
 
 // A partitioned master is replaced and stops accepting writes. After MendBus it rejoins as a replica of the new master.
 func TestClusterHealsAfterAPartition(t *testing.T) {
+	slowtest.SkipUnlessEnabledOrRace(t)
 	t.Parallel()
 	cluster := newReplicatedCluster(t)
 	master := cluster.MasterOf(slotOfB)
@@ -184,6 +189,7 @@ func TestClusterHealsAfterAPartition(t *testing.T) {
 }
 
 func TestClusterFailsOverAndMovesSlotsWithAPasswordAndWithoutConfig(t *testing.T) {
+	slowtest.SkipUnlessEnabledOrRace(t)
 	t.Parallel()
 	cluster := newReplicatedCluster(t, redlocktest.Args("--requirepass", "secret", "--rename-command", "CONFIG", ""))
 	client := cluster.Client()
@@ -228,6 +234,7 @@ func TestClusterFailsOverAndMovesSlotsWithAPasswordAndWithoutConfig(t *testing.T
 }
 
 func TestClusterTapKillsAMasterBeforeItsReply(t *testing.T) {
+	slowtest.SkipUnlessEnabledOrRace(t)
 	t.Parallel()
 	cluster := newReplicatedCluster(t, redlocktest.Tapped())
 	master := cluster.MasterOf(slotOfB)
@@ -268,6 +275,7 @@ func TestClusterRejectsBadArguments(t *testing.T) {
 }
 
 func TestHealthyClusterHasEarlierWritesOnItsReplicas(t *testing.T) {
+	slowtest.SkipUnlessEnabledOrRace(t)
 	t.Parallel()
 	cluster := redlocktest.NewCluster(t, 1, redlocktest.ClusterReplicas(1), redlocktest.Proxied())
 	master := cluster.MasterOf(slotOfB)

@@ -23,6 +23,7 @@ import (
 	"github.com/quorumlock/redlock/internal/test/ports"
 	"github.com/quorumlock/redlock/internal/test/process"
 	"github.com/quorumlock/redlock/internal/test/require"
+	"github.com/quorumlock/redlock/internal/test/slowtest"
 )
 
 func TestMain(m *testing.M) {
@@ -312,6 +313,7 @@ func TestProcessesDieWithTheirParent(t *testing.T) {
 }
 
 func TestRestartWaitsForTheDataOfAServerWithoutINFO(t *testing.T) {
+	slowtest.SkipUnlessEnabledOrRace(t)
 	t.Parallel()
 	RequireServer(t)
 	slowLoad := Args("--rename-command", "INFO", "", "--key-load-delay", "100")

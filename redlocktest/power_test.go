@@ -22,6 +22,7 @@ const waitForFsyncSteps = `
 // A client writes continuously until the power fails. With Everysec, PowerLoss must sometimes discard the most recent
 // acknowledged writes, but never fsynced writes. With Always, it must keep every acknowledged write.
 func TestPowerLoss(t *testing.T) {
+	slowtest.SkipUnlessEnabledOrRace(t)
 	t.Parallel()
 	var all sync.WaitGroup // The cases run concurrently because they mostly wait.
 	// A "bare" fleet is a real process without a proxy.

@@ -9,10 +9,12 @@ import (
 	"github.com/quorumlock/redlock/chaos/check"
 	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/history"
+	"github.com/quorumlock/redlock/internal/test/slowtest"
 )
 
 // A swarm plan uses a random subset of the features and faults. It must survive a round trip through its text format.
 func TestSwarmPlansCanBeSavedAndRead(t *testing.T) {
+	slowtest.SkipUnlessEnabledOrRace(t)
 	for _, tier := range []string{"sim", "stack"} {
 		for seed := range uint64(3000) {
 			p := SwarmPlan(tier, seed)

@@ -61,20 +61,15 @@ func TestConcurrentBenchRunsLeaveTheFleetUnchanged(t *testing.T) {
 // With the ACL rules from the docs, bench succeeds, is denied no key or channel, and leaves no keys behind. The strings
 // "nodes 3 processes new" and "cluster 3" are script commands that start three real servers.
 func TestBenchWithDocumentedACL(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
 	t.Parallel()
 	rules := regexp.MustCompile(`(?m)^ACL SETUSER locks .*\S`).FindAllString(clitest.ReadFile("../../docs/servers.md"), -1)
 	if len(rules) != 2 {
 		t.Fatalf("want one ACL for masters and one for a cluster, got %q", rules)
 	}
 	t.Run("masters", func(t *testing.T) { assertBenchWorksWithACL(t, "nodes 3 processes new", rules[0]) })
-	t.Run("masters without SCAN", func(t *testing.T) {
-		slowtest.SkipUnlessEnabled(t)
-		assertBenchWorksWithACL(t, "nodes 3 processes new", rules[0]+" -scan")
-	})
-	t.Run("cluster", func(t *testing.T) {
-		slowtest.SkipUnlessEnabled(t)
-		assertBenchWorksWithACL(t, "cluster 3", rules[1])
-	})
+	t.Run("masters without SCAN", func(t *testing.T) { assertBenchWorksWithACL(t, "nodes 3 processes new", rules[0]+" -scan") })
+	t.Run("cluster", func(t *testing.T) { assertBenchWorksWithACL(t, "cluster 3", rules[1]) })
 }
 
 // assertBenchWorksWithACL checks that a run is denied no key or channel, and leaves no key behind.

@@ -13,6 +13,7 @@ import (
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/test/require"
+	"github.com/quorumlock/redlock/internal/test/slowtest"
 )
 
 // guardCase describes the state of a two-node fleet. The first node always votes and a quorum needs both, so TryLock
@@ -94,6 +95,7 @@ var guardCases = map[string]guardCase{
 // Doctor must not write, so it predicts the restart guard's decision from the stored records. This test compares the
 // prediction with a real TryLock call. testdata/unix/doctor-vote.txt covers replicas, evictions and the witness guard.
 func TestDoctorAgreesWithGuard(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
 	t.Parallel()
 	for name, c := range guardCases {
 		t.Run(name, func(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
+	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -16,6 +17,7 @@ import (
 // Bench measures every row and leaves no keys behind, even if a release is unconfirmed. The test drops the replies to
 // the release of the lock "first", which bench acquires before it starts measuring.
 func TestBench(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
 	t.Parallel()
 	s := newScript(t, nil)
 	s.run("nodes 3 tapped")

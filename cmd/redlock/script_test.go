@@ -18,6 +18,7 @@ import (
 	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
 	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/internal/test/shortdir"
+	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -25,14 +26,20 @@ import (
 // TestScripts runs the command-line sessions in testdata and compares their output. The README there has the format.
 func TestScripts(t *testing.T) { runScripts(t, "testdata", nil) }
 
+// defaultScripts are the scripts that a plain go test runs. Together, all scripts would take half of its time.
+var defaultScripts = []string{
+	"testdata/addresses.txt", "testdata/doctor.txt", "testdata/exec-status.txt", "testdata/help.txt", "testdata/init.txt",
+	"testdata/list.txt", "testdata/unlock.txt", "testdata/urls.txt", "testdata/usage.txt", "testdata/unix/job.txt",
+}
+
 // quickSlots and slowSlots are semaphores that each admit -parallel sessions. Slow sessions have a separate limit,
 // because they spend nearly all of their time waiting.
 var quickSlots, slowSlots chan struct{}
 
-// namedSession is a session with the name of its subtest.
+// namedSession is a session with the name of its subtest and the path of its script.
 type namedSession struct {
 	clitest.Session
-	name string
+	name, file string
 }
 
 // runScripts concurrently runs all sessions of the scripts in a directory. testdata/README.md describes the format. The
@@ -43,6 +50,9 @@ func runScripts(t *testing.T, dir string, systemCommands commandFunc) {
 		t.Run(session.name, func(t *testing.T) {
 			if runtime.GOOS == "windows" && slices.ContainsFunc(session.Steps, mentionsExec) {
 				t.Skip("the session runs Unix commands")
+			}
+			if !slices.Contains(defaultScripts, session.file) {
+				slowtest.SkipUnlessEnabled(t)
 			}
 			s := newScript(t, systemCommands)
 			for _, step := range session.Steps {
@@ -85,10 +95,11 @@ func mustReadSessions(t *testing.T, dir string) (slow, quick []namedSession) {
 			if count := countByName[name]; count > 1 {
 				name += fmt.Sprintf(", variant %d", count)
 			}
+			named := namedSession{Session: session, name: name, file: filepath.ToSlash(file)}
 			if session.Steps[0].Command == "slow" {
-				slow = append(slow, namedSession{Session: session, name: name})
+				slow = append(slow, named)
 			} else {
-				quick = append(quick, namedSession{Session: session, name: name})
+				quick = append(quick, named)
 			}
 		}
 	}

@@ -57,6 +57,7 @@ func TestMisplacedAddressesAreHidden(t *testing.T) {
 // A malformed address may still be accepted. The node name derived from it must not contain the password, because it
 // appears in errors, logs, and the events that supply metric labels.
 func TestMalformedAddressesDoNotLeakPasswords(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
 	t.Parallel()
 	host := redlocktest.New(t, 1).Node(0).Addr()
 	dir := shortdir.New(t)

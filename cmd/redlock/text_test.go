@@ -10,6 +10,7 @@ import (
 	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
 	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/internal/test/shortdir"
+	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -19,6 +20,7 @@ import (
 const controls = "\a\b\t\r\x1b\x7f\u0085\u009b\u2028\u2029\u061c\u200f\u202e\u2066"
 
 func TestOperatorCommandsShowNoControlCharacters(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
 	t.Parallel()
 	fleet := redlocktest.New(t, 1)
 	l, err := redlock.Open(fleet.URLs(), redlock.WithTTL(clitest.SlowTTL), redlock.WithNodeTimeout(clitest.SlowTimeout))

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/quorumlock/redlock/internal/test/slowtest"
 )
 
 // stream is a series of calls with a deadline of 1 s that covers their work. Each arrives at a random Locker.
@@ -64,6 +66,7 @@ func (s *stream) finishedBetween(from, to time.Duration) (finished int) {
 // The queue starts empty and fills up gradually. No call times out at first, because each acquires just before its
 // deadline. The longest runs outlast two demotion periods.
 func TestOverloadedQueueFinishesMostOfThePossibleWork(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
 	const ms = time.Millisecond
 	loads := []struct {
 		work, duration time.Duration

@@ -6,6 +6,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/quorumlock/redlock/internal/test/slowtest"
 )
 
 var long = os.Getenv("REDLOCK_TEST_LONG") != ""
@@ -101,6 +103,7 @@ func explore(t *testing.T, actions string, c deviationPlan, depth int) (runs int
 // TestEveryDeviation runs each script once for every way in which one event can deviate, for example by being delayed,
 // lost or duplicated. Every run must preserve mutual exclusion, make progress and leave nothing behind.
 func TestEveryDeviation(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
 	deviations := 1
 	if long {
 		deviations = 2

@@ -24,6 +24,7 @@ import (
 	"github.com/quorumlock/redlock/internal/redis/goredis/userclient"
 	"github.com/quorumlock/redlock/internal/redis/servercheck"
 	"github.com/quorumlock/redlock/internal/redis/transport/peers"
+	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/internal/test/testnode"
 
 	_ "github.com/quorumlock/redlock/internal/test/nodns"
@@ -113,6 +114,7 @@ func runSimulated(t *testing.T, fn func(f *nodeFixture), opts ...testnode.Option
 // newRealFixture starts a redis-server process and returns a node for it.
 func newRealFixture(t *testing.T, opts ...testnode.Option) *nodeFixture {
 	t.Helper()
+	slowtest.SkipUnlessEnabledOrRace(t)
 	return newFixture(t, false, append(opts, testnode.Processes()))
 }
 

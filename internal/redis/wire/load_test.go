@@ -8,9 +8,11 @@ import (
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/wire"
 	"github.com/quorumlock/redlock/internal/test/require"
+	"github.com/quorumlock/redlock/internal/test/slowtest"
 )
 
 func TestLoadCommandsChangeNothing(t *testing.T) {
+	slowtest.SkipUnlessEnabledOrRace(t)
 	t.Parallel()
 	onEmbeddedAndRealServer(t, func(t *testing.T, eval evalFunc) {
 		for _, rules := range []protocol.Rules{{}, {Namespace: "shop:"}, {Witness: true}, {Sentinel: true}, {HashTag: "{tag}"}} {

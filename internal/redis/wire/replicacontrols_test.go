@@ -9,6 +9,7 @@ import (
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/test/require"
+	"github.com/quorumlock/redlock/internal/test/slowtest"
 )
 
 // promoteWithStuckSync promotes replica b. The new master lists a as syncing, although a has returned to the old
@@ -24,6 +25,7 @@ func promoteWithStuckSync(old *master) *master {
 // grant locks within one TTL of each other. With the patch that disables the rule, that violation must occur. A "break"
 // is a period in which a master may have had too few replicas, allowing another to vote.
 func TestEachRuleOfReplicasIsNeeded(t *testing.T) {
+	slowtest.SkipUnlessEnabledOrRace(t)
 	t.Parallel()
 	server := newScriptServer(t)
 	for _, c := range []struct {

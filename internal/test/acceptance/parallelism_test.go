@@ -9,7 +9,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/quorumlock/redlock/internal/test/racecrash"
+	_ "github.com/quorumlock/redlock/internal/test/racecrash" // This import lets synctest bubbles run under -race.
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 )
 
@@ -29,11 +29,9 @@ var (
 
 // runSynctest is synctest.Test, once one of the bubbleSlots is free.
 func runSynctest(t *testing.T, f func(*testing.T)) {
-	if racecrash.On {
-		// The race detector already covers the library's bubbles in package redlock, and the whole stack on real
-		// servers here.
-		slowtest.SkipUnlessEnabled(t)
-	}
+	// The race detector already covers the library's bubbles in package redlock, and the whole stack on real servers
+	// here.
+	slowtest.SkipUnlessEnabled(t)
 	bubbleSlots <- struct{}{}
 	defer func() { <-bubbleSlots }()
 	synctest.Test(t, f)
@@ -42,6 +40,7 @@ func runSynctest(t *testing.T, f func(*testing.T)) {
 // takeServerSlot waits until the test may start its servers. The test keeps its one slot until it ends, so a call of
 // t.Parallel must come first.
 func takeServerSlot(t *testing.T) {
+	slowtest.SkipUnlessEnabledOrRace(t)
 	if _, hasSlot := testsWithServerSlot.LoadOrStore(t, true); hasSlot {
 		return
 	}

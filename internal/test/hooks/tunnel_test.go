@@ -11,6 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/test/require"
+	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -63,6 +64,7 @@ func TestLockSurvivesAStalledTunnel(t *testing.T) {
 // The cluster is reachable only through a dial hook that NewClient adds, along with a hook that prefixes keys. The
 // Locker must use both, and so share its locks with a Locker that has the prefix as its namespace.
 func TestClusterVotersUseTheTunnelAndThePrefixOfNewClient(t *testing.T) {
+	slowtest.SkipUnlessEnabledOrRace(t)
 	cluster := redlocktest.NewCluster(t, 3)
 	options := cluster.Options()
 	options.Dialer = noRoute

@@ -18,6 +18,7 @@ import (
 	"github.com/quorumlock/redlock/internal/redis/driver"
 	"github.com/quorumlock/redlock/internal/redis/goredis"
 	"github.com/quorumlock/redlock/internal/redis/wire"
+	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlocktest"
 
@@ -177,6 +178,7 @@ func (comp *comparer) requireSameMessages(sub *redis.PubSub) {
 // restarts. Results and published messages must be identical, and each operation must occur at least five times unless
 // another test covers it.
 func TestModel(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
 	opCounts := make(map[node.Op]int)
 	for seed := range uint64(16) {
 		synctest.Test(t, func(t *testing.T) { compareRandomRequests(t, seed, opCounts) })

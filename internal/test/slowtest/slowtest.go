@@ -1,8 +1,8 @@
-// Package slowtest keeps tests that take many seconds out of a plain go test, which must stay below three minutes
-// on two cores.
+// Package slowtest keeps tests out of a plain go test if they take long or depend on the speed of the machine. That
+// default suite must pass on a busy machine, and take less than two minutes on two idle cores.
 //
-// CI runs them before each merge, with REDLOCK_TEST_SLOW=1. The long run, REDLOCK_TEST_LONG=1, includes them, but
-// CI cannot use that variable because it also asks for searches that take an hour.
+// CI runs the slow tests before each merge, with REDLOCK_TEST_SLOW=1. The long run, REDLOCK_TEST_LONG=1, includes them,
+// but CI cannot use that variable because it also asks for searches that take an hour.
 package slowtest
 
 import (
@@ -10,6 +10,10 @@ import (
 	"os"
 	"testing"
 )
+
+// isRaceBuild is true if the race detector is enabled. Package racecrash also knows this, but importing it would
+// limit every test to one processor.
+var isRaceBuild bool
 
 // Enabled reports whether the environment or the flag -run asks for the slow tests. The flag counts because a test
 // that was chosen by name must not print "ok" without having run.
@@ -25,5 +29,14 @@ func SkipUnlessEnabled(t testing.TB) {
 	t.Helper()
 	if !Enabled() {
 		t.Skip("this test is slow: set REDLOCK_TEST_SLOW=1, or choose it with -run")
+	}
+}
+
+// SkipUnlessEnabledOrRace is like SkipUnlessEnabled, but never skips the test under the race detector. CI has no time
+// to run all slow tests with -race, so this function marks those that are worth it.
+func SkipUnlessEnabledOrRace(t testing.TB) {
+	t.Helper()
+	if !isRaceBuild {
+		SkipUnlessEnabled(t)
 	}
 }
