@@ -44,13 +44,6 @@ long_step() {
 	fi
 }
 
-require_full_history() {
-	if [ "$(git -c safe.directory='*' rev-parse --is-shallow-repository)" != false ]; then
-		echo 'the tests build earlier commits: fetch the whole history (git fetch --unshallow)' >&2
-		return 1
-	fi
-}
-
 # test_default_call_pairs runs the full set of call pairs that regular CI only samples.
 test_default_call_pairs() { REDLOCK_TEST_LONG='' TABLE=usual long_test ./redlock -run '^TestConcurrentCallPairs$'; }
 
@@ -106,7 +99,7 @@ search_models() {
 long_run() {
 	step 'install' install
 	step 'install Spin' install_spin
-	step 'history' require_full_history
+	step 'history' fetch_history
 	export REDLOCK_TEST_LONG=1 REDLOCK_TEST_REQUIRE=redis,faketime,docker,ipv6,history
 	title='the long run'
 	start_job search_chaos 15
