@@ -11,7 +11,7 @@ permissions:
   contents: read
 jobs:
   chaos:
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 120
     steps:
       - uses: actions/checkout@v5

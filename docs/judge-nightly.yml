@@ -8,7 +8,7 @@ permissions:
   contents: read
 jobs:
   judge:
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 30
     steps:
       - run: sudo apt-get update && sudo apt-get install -y --no-install-recommends redis-server # for redlocktest.Processes
