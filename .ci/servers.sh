@@ -18,8 +18,10 @@ prepare_apt() {
 	local directory=$1 suites=$2 suite
 	mkdir -p "$directory/lists/partial" "$directory/archives/partial"
 	touch "$directory/status"
+	# Debian moves a release to its archive after its end of life. apt tries these mirrors in order for each file.
+	printf '%s\tpriority:%d\n' http://deb.debian.org/debian 1 http://archive.debian.org/debian 2 >"$directory/mirrors"
 	for suite in $suites; do
-		echo "deb [signed-by=$debian_keyring target=Packages] http://deb.debian.org/debian $suite main"
+		echo "deb [signed-by=$debian_keyring target=Packages] mirror+file:$directory/mirrors $suite main"
 	done >"$directory/sources.list"
 	apt_in "$directory" update
 }
