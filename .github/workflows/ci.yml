@@ -66,14 +66,16 @@ jobs:
     runs-on: ubuntu-24.04
     container:
       image: ${{ matrix.image }}
-      options: --init # Tests of the command leave orphaned processes, which the default first process does not reap.
+      # Tests of the command leave orphaned processes, which the default first process does not reap. Some also hide
+      # /proc in a mount namespace, which Docker's default capabilities and AppArmor profile forbid.
+      options: --init --cap-add SYS_ADMIN --security-opt apparmor=unconfined
     timeout-minutes: 30
     env:
       GOFLAGS: -buildvcs=false
       REDLOCK_TEST_SLOW: 1
-      REDLOCK_TEST_REQUIRE: redis,root # Tests that need a server or root must not be skipped.
+      REDLOCK_TEST_REQUIRE: redis,root,terminal,jq # No other job runs the tests that need root.
     steps:
-      - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git
+      - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git jq
       - run: | # Some Valkey images lack the redis-* command names.
           for tool in server cli; do
             command -v redis-$tool || ln -s "$(command -v valkey-$tool)" /usr/local/bin/redis-$tool
