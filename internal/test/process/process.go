@@ -152,11 +152,6 @@ func (s *Server) buildCommand() *exec.Cmd {
 	if s.disableBusProtection {
 		args = append(args, "--"+busProtectionSetting, "no")
 	}
-	if s.Clock != nil {
-		// jemalloc's background thread reads the wall clock while it holds one of jemalloc's locks, and libfaketime
-		// allocates memory while it holds its own lock. Together they could deadlock.
-		args = append(args, "--jemalloc-bg-thread", "no")
-	}
 	if s.ConfigFile != "" {
 		args = append([]string{s.ConfigFile}, args...)
 	}
