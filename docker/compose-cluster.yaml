@@ -10,8 +10,6 @@
 #   REDLOCK_IMAGE   image to use instead of the locally built image, such as redis:7.4 or valkey/valkey:8
 #   REDLOCK_PORTS   port prefix (all but the last digit); for example, 1710 gives 17101 to 17106
 #
-# For Redis versions after 8.10, see --cluster-bus-port-protected-mode below.
-#
 # This setup runs on a single machine. In production, run each server on a separate machine with the flags under
 # "x-server".
 
@@ -19,7 +17,17 @@ x-server: &server
   image: &image ${REDLOCK_IMAGE:-redlock-redis:local}
   # YAML cannot concatenate lists, so the shared flags are in "entrypoint" and each service sets its port in "command".
   entrypoint:
-    - redis-server
+    # Redis versions after 8.10 refuse a cluster without TLS unless cluster-bus-port-protected-mode is "no", but most
+    # older servers reject that setting. This script adds it if the server recognizes it. The cluster bus then has no
+    # authentication, so its ports are not published. In production, omit the script and use --tls-cluster.
+    - /bin/sh
+    - -c
+    - |
+      case $$(redis-server --port 0 --cluster-bus-port-protected-mode invalid 2>&1) in
+        *"must be 'yes' or 'no'"*) set -- "$$@" --cluster-bus-port-protected-mode no ;;
+      esac
+      exec redis-server "$$@"
+    - sh # The script's name. The remaining items are the server's flags.
     - --cluster-enabled
     - "yes"
     # With the default of "yes", all masters reject commands until a failed master has been replaced. Locks require only
@@ -50,11 +58,6 @@ x-server: &server
     # exposing them to a network (see docs/servers.md).
     - --protected-mode
     - "no"
-    # Uncomment this flag if the servers exit with "cluster-bus-port-protected-mode is enabled". Most older servers
-    # reject it. The cluster bus has no authentication, so its ports are not published. In production, use
-    # --tls-cluster instead.
-    # - --cluster-bus-port-protected-mode
-    # - "no"
   # Run as the owner of /data. The official images switch to this user in their entrypoint, which is overridden above.
   user: "999"
   network_mode: service:network

@@ -49,7 +49,7 @@ x-master: &master
     - --protected-mode
     - "no"
   healthcheck:
-    # The image has no shell, so use the exec form. With -e, an error reply such as LOADING fails the check.
+    # With -e, an error reply such as LOADING fails the check.
     test: [CMD, redis-cli, -e, ping]
     interval: 2s
     timeout: 1s

@@ -27,6 +27,8 @@ const (
 	// contentLabel holds a hash of the image's files and configuration, by which an outdated image is recognised.
 	contentLabel = "io.quorumlock.redlock.content"
 	binDir       = "/usr/local/bin"
+	// shell is in the image because docker/compose-cluster.yaml starts its servers with a script.
+	shell = "/bin/sh"
 	// redisUser owns /data, as in the official images: nothing in the container
 	// needs root, and a volume can be moved between the images.
 	redisUser = 999
@@ -36,10 +38,10 @@ const (
 // [LocalImage]. If the REDLOCK_IMAGE environment variable is set, EnsureImage uses that image instead and pulls it if
 // necessary.
 //
-// LocalImage is built from the redis-server and redis-cli binaries on PATH and their shared libraries. It is rebuilt if
-// those files have changed since an earlier process built it. Building requires a Linux host with the same architecture
-// as the daemon. If the local files cannot be used, an existing LocalImage is used unchanged. A failed build leaves no
-// image behind.
+// LocalImage is built from /bin/sh, the redis-server and redis-cli binaries on PATH, and their shared libraries. It is
+// rebuilt if those files have changed since an earlier process built it. Building requires a Linux host with the same
+// architecture as the daemon. If the local files cannot be used, an existing LocalImage is used unchanged. A failed
+// build leaves no image behind.
 func EnsureImage(ctx context.Context) (string, error) {
 	image := padding.Trim(os.Getenv("REDLOCK_IMAGE"))
 	if image == "" {
@@ -91,8 +93,8 @@ type image struct {
 // add noticeably to the second that a fleet needs to start.
 var hostImage = sync.OnceValues(readImage)
 
-// readImage packs redis-server, redis-cli and the libraries that they load. The entry point is redis-server, so a
-// container needs only flags as its command, as with the official images of Redis and Valkey.
+// readImage packs redis-server, redis-cli, the shell and the libraries that they load. The entry point is redis-server,
+// so a container needs only flags as its command, as with the official images of Redis and Valkey.
 func readImage() (image, error) {
 	if runtime.GOOS != "linux" {
 		return image{}, fmt.Errorf("the binaries are built for %s, not Linux", runtime.GOOS)
@@ -100,13 +102,16 @@ func readImage() (image, error) {
 	// files maps each path in the image to a path on this machine.
 	files := map[string]string{}
 	libs := map[string]bool{}
-	for _, name := range []string{"redis-server", "redis-cli"} {
+	for _, name := range []string{"redis-server", "redis-cli", shell} {
 		hostPath, lookErr := exec.LookPath(name)
 		needs, err := libraries(hostPath)
 		if err := cmp.Or(lookErr, err); err != nil {
 			return image{}, err
 		}
-		files[path.Join(binDir, name)] = hostPath
+		if !path.IsAbs(name) {
+			name = path.Join(binDir, name)
+		}
+		files[name] = hostPath
 		for _, lib := range needs {
 			files[lib] = lib
 			libs[path.Dir(lib)] = true

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -53,6 +55,40 @@ func TestClusterFile(t *testing.T) {
 				t.Errorf("%s: requirement not met: %s: %+v", name, requirement, s)
 			}
 		}
+	}
+}
+
+// The entrypoint passes cluster-bus-port-protected-mode only to a server that recognizes it.
+func TestClusterEntrypoint(t *testing.T) {
+	var c struct {
+		Server struct{ Entrypoint []string } `yaml:"x-server"`
+	}
+	text, err := os.ReadFile(clusterFile)
+	require.NoError(t, err)
+	require.NoError(t, yaml.Unmarshal(bytes.ReplaceAll(text, []byte("$$"), []byte("$")), &c))
+	entrypoint := c.Server.Entrypoint
+	flags := entrypoint[slices.Index(entrypoint, "--cluster-enabled"):]
+
+	// The fake server prints its arguments, or fails with $COMPLAINT if the setting has an invalid value.
+	const fakeServer = `#!/bin/sh
+case "$*" in
+	*--cluster-bus-port-protected-mode\ invalid*) echo "$COMPLAINT" >&2; exit 1 ;;
+esac
+printf '%s\n' "$@"`
+	dir := t.TempDir()
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "redis-server"), []byte(fakeServer), 0o700))
+
+	for complaint, added := range map[string][]string{
+		"Bad directive or wrong number of arguments": nil,
+		"Unresolved Configuration(s) Detected":       nil,
+		"argument must be 'yes' or 'no'":             {"--cluster-bus-port-protected-mode", "no"},
+	} {
+		cmd := exec.CommandContext(t.Context(), entrypoint[0], entrypoint[1:]...)
+		cmd.Env = []string{"PATH=" + dir, "COMPLAINT=" + complaint}
+		output, err := cmd.CombinedOutput()
+		require.NoError(t, err)
+		want := strings.Join(slices.Concat(flags, added), "\n") + "\n"
+		require.Equal(t, "arguments after "+complaint, string(output), want)
 	}
 }
 
