@@ -220,8 +220,7 @@ func (cfg Config) forFleet(fleet *redlocktest.Fleet, tokens bool) (Config, Playe
 func checkFaultsSupported(p fault.Plan, kinds []fault.Kind) error {
 	for _, f := range p.Faults {
 		if !slices.Contains(kinds, f.Kind) {
-			return fmt.Errorf("chaos: cannot inject the plan's fault %q: tier %s does not support %s in this environment; supported faults: %v",
-				f, p.Tier, f.Kind, kinds)
+			return fmt.Errorf("chaos: cannot inject the plan's fault %q: %w", f, unsupportedFault(Tier(p.Tier), f.Kind, kinds))
 		}
 	}
 	return nil

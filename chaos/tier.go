@@ -11,6 +11,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/history"
 	"github.com/quorumlock/redlock/chaos/stage"
+	"github.com/quorumlock/redlock/internal/test/process"
 )
 
 // Tier is an environment in which plans run. All tiers share the same workloads, history format and checkers, and each
@@ -174,10 +175,21 @@ func (cfg Config) checkSizeAndFaults(supported []fault.Kind) error {
 	}
 	for _, k := range cfg.Faults {
 		if !slices.Contains(supported, k) {
-			return fmt.Errorf("chaos: tier %s does not support %s in this environment; supported faults: %v", cfg.Tier, k, supported)
+			return fmt.Errorf("chaos: %w", unsupportedFault(cfg.Tier, k, supported))
 		}
 	}
 	return nil
+}
+
+// unsupportedFault returns the error for a fault that a tier cannot inject. If the cause is libfaketime, the error says
+// what to install.
+func unsupportedFault(tier Tier, kind fault.Kind, supported []fault.Kind) error {
+	if tier == Processes && kind == fault.Jump {
+		if err := process.CheckFaketime(); err != nil {
+			return fmt.Errorf("tier %s does not support %s in this environment: %w", tier, kind, err)
+		}
+	}
+	return fmt.Errorf("tier %s does not support %s in this environment; supported faults: %v", tier, kind, supported)
 }
 
 // floors returns cfg.Floors, or the defaults if none is set. The defaults require a few locks, and one fault unless
