@@ -80,7 +80,7 @@ printf '%s\n' "$@"`
 
 	for complaint, added := range map[string][]string{
 		"Bad directive or wrong number of arguments": nil,
-		"Unresolved Configuration(s) Detected":       nil,
+		"Module Configuration detected":              nil,
 		"argument must be 'yes' or 'no'":             {"--cluster-bus-port-protected-mode", "no"},
 	} {
 		cmd := exec.CommandContext(t.Context(), entrypoint[0], entrypoint[1:]...)
