@@ -40,6 +40,7 @@ func init() {
 
 // Clears reports whether importing this package removes the variable with the given name.
 func Clears(name string) bool {
+	name = strings.ToUpper(name) // Windows ignores the case of variable names.
 	hasPrefix := func(prefix string) bool { return strings.HasPrefix(name, prefix) }
 	isKept := slices.ContainsFunc(controlPrefixes, hasPrefix) || slices.Contains(testSettings, name)
 	return slices.ContainsFunc(clearedPrefixes, hasPrefix) && !isKept

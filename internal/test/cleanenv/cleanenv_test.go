@@ -26,6 +26,7 @@ func TestEnvironmentOfATestBinary(t *testing.T) {
 	settings := []string{
 		"REDLOCK_NODES=a", "REDLOCK_CHAOS_NODES=a", "REDLOCK_CHAOS_PART=a", "REDLOCK_TOKEN=1", "REDLOCK_PORTS=1",
 		"REDLOCK_FUTURE_SETTING=a", "REDISCLI_AUTH=a", "PGHOST=a", "MYSQL_HOST=a", "COMPOSE_PROFILES=a",
+		"redlock_namespace=a",
 	}
 	alwaysKept := []string{
 		"REDLOCK_TEST_SLOW=1", "REDLOCK_MUTANT=1", "REDLOCK_MUTANT_LUA=a", "REDLOCK_REACHED=a", "REDLOCK_CONTROL=a",
