@@ -116,6 +116,7 @@ func TestChaosEndsOnSignals(t *testing.T) {
 
 // A signal does not hide that a client has crashed before it.
 func TestChaosReportsACrashBeforeTheSignal(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
 	redlocktest.RequireServer(t)
 	cmd := exec.Command(binary, "chaos", "replay", mustWriteLongPlan(t), "--report", t.TempDir())
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}

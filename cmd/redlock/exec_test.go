@@ -156,7 +156,7 @@ func TestExecInterrupted(t *testing.T) {
 	heldAtRequest := make(chan bool, 1000)
 	s.Node(0).Tap(func(c redlocktest.Command) redlocktest.Action {
 		if op, _, ok := node.Recognise(c.Args()); ok && (op == node.AcquireAll || op == node.Poll) && c.Point == redlocktest.BeforeReply {
-			heldAtRequest <- len(s.Keys("a")) > 0
+			heldAtRequest <- len(s.waitForKeys("a")) > 0
 		}
 		return redlocktest.Action{}
 	})
@@ -171,7 +171,7 @@ func TestExecInterrupted(t *testing.T) {
 		s.run("kill " + name + " $pid")
 		s.requireOutput("end", fmt.Sprint("exit ", 128+int(signalNames[name])))
 		for len(heldAtRequest) > 0 {
-			if <-heldAtRequest || len(s.Keys("a")) > 0 {
+			if <-heldAtRequest || len(s.waitForKeys("a")) > 0 {
 				t.Errorf("%v: exec holds lock a while waiting for b", name)
 			}
 		}

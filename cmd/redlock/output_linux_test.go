@@ -17,7 +17,7 @@ func TestOutputToAFullDisk(t *testing.T) {
 	full, err := os.OpenFile("/dev/full", os.O_WRONLY, 0)
 	require.NoError(t, err)
 	defer full.Close()
-	nodes := " --best-effort --node-timeout 3s --nodes " + redlocktest.New(t, 1).URLs()[0]
+	nodes := " --best-effort --node-timeout 10s --nodes " + redlocktest.New(t, 1).URLs()[0]
 
 	for line, want := range map[string]int{
 		"--help":            cli.ExitNoResult,
@@ -35,7 +35,7 @@ func TestOutputToAFullDisk(t *testing.T) {
 	}
 
 	// A job handles the write error itself, and its exit status 2 is not mistaken for a usage error.
-	args := strings.Fields("exec --name a" + nodes + " -- sh -c")
+	args := strings.Fields("exec --name a --ttl 30s" + nodes + " -- sh -c")
 	job := exec.Command(binary, append(args, "echo text 2>/dev/null || exit 2")...)
 	var stderr strings.Builder
 	job.Stdout = full

@@ -61,7 +61,7 @@ func (s *script) lockerFor(name string) *redlock.Locker {
 		return s.mustOpenLocker()
 	}
 	lockers, err := groups.Open(redlock.SplitNodes(s.vars["nodes"]),
-		redlock.WithTTL(clitest.SlowTTL), redlock.WithNodeTimeout(clitest.SlowTimeout))
+		redlock.WithTTL(clitest.SlowTTL), redlock.WithNodeTimeout(s.nodeTimeout()))
 	require.NoError(s.t, err)
 	s.t.Cleanup(func() { _ = lockers.Close() })
 	return lockers.For(name)

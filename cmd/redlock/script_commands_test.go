@@ -77,7 +77,7 @@ func (s *script) execute(words []string) (status int, stdout, stderr string) {
 	case "contend":
 		go s.lockerFor(args[0]).Lock(ctx, args[0])
 	case "keys":
-		nodesByKey := s.Keys(args[0])
+		nodesByKey := s.waitForKeys(args[0])
 		for _, key := range slices.Sorted(maps.Keys(nodesByKey)) {
 			stdout += fmt.Sprintf("%s on %d\n", key, len(nodesByKey[key]))
 		}
@@ -101,7 +101,7 @@ func (s *script) runRedlock(env, args []string) (status int, stdout, stderr stri
 	if hasNodes && !slices.Contains([]string{"chaos", "version"}, args[0]) {
 		var defaults []string
 		if args[0] != "demo" {
-			defaults = append(defaults, "--node-timeout", clitest.SlowTimeout.String())
+			defaults = append(defaults, "--node-timeout", s.vars["timeout"])
 		}
 		if args[0] == "exec" || args[0] == "bench" {
 			defaults = append(defaults, "--ttl", s.vars["maxttl"])
@@ -124,9 +124,24 @@ func (s *script) runRedlock(env, args []string) (status int, stdout, stderr stri
 // nodesFlag returns the value of --nodes for the session's nodes.
 func (s *script) nodesFlag() string { return strings.Join(s.URLs(), ",") }
 
+// nodeTimeout returns the node timeout of the session's commands and clients.
+func (s *script) nodeTimeout() time.Duration { return s.mustParseDuration(s.vars["timeout"]) }
+
+// waitForKeys is like Fleet.Keys, but retries if a node misses that method's short timeout. After HangTimeout, it
+// returns the result that names the unresponsive node.
+func (s *script) waitForKeys(pattern string) map[string][]int {
+	isError := func(key string) bool { return strings.HasPrefix(key, "!") }
+	for began := time.Now(); ; clitest.SleepBeforeRetry(began) {
+		nodesByKey := s.Keys(pattern)
+		if !slices.ContainsFunc(slices.Collect(maps.Keys(nodesByKey)), isError) || time.Since(began) > clitest.HangTimeout {
+			return nodesByKey
+		}
+	}
+}
+
 // mustOpenLocker returns a new Locker for the session's nodes. It acts as another client.
 func (s *script) mustOpenLocker() *redlock.Locker {
-	locker, err := redlock.Open(s.URLs(), redlock.WithTTL(clitest.SlowTTL), redlock.WithNodeTimeout(clitest.SlowTimeout))
+	locker, err := redlock.Open(s.URLs(), redlock.WithTTL(clitest.SlowTTL), redlock.WithNodeTimeout(s.nodeTimeout()))
 	require.NoError(s.t, err)
 	s.t.Cleanup(func() { _ = locker.Close() })
 	return locker
@@ -159,7 +174,7 @@ func (s *script) startNodes(count int, kinds []string) {
 	s.vars["maxttl"] = clitest.SlowTTL.String()
 	s.vars["left"] = "`([12]\\d\\.\\d\\d|30\\.00)s`"
 	s.vars["exec"] = fmt.Sprintf("'%s' exec --nodes %s --ttl %s --node-timeout %s --name a",
-		binary, s.nodesFlag(), clitest.SlowTTL, clitest.SlowTimeout)
+		binary, s.nodesFlag(), clitest.SlowTTL, s.nodeTimeout())
 	s.vars["tidy"] = fmt.Sprintf("sh testdata/unix/tidy.sh '%s' %s", binary, s.nodesFlag())
 	for i, n := range s.Nodes() {
 		s.vars[fmt.Sprint("node", i+1)] = n.Addr()

@@ -51,10 +51,11 @@ func runScripts(t *testing.T, dir string, systemCommands commandFunc) {
 			if runtime.GOOS == "windows" && slices.ContainsFunc(session.Steps, mentionsExec) {
 				t.Skip("the session runs Unix commands")
 			}
+			s := newScript(t, systemCommands)
 			if !slices.Contains(defaultScripts, session.file) {
 				slowtest.SkipUnlessEnabled(t)
+				s.vars["timeout"] = "3s" // Many of these scripts use short TTLs, or wait for a node to time out.
 			}
-			s := newScript(t, systemCommands)
 			for _, step := range session.Steps {
 				s.requireOutput(step.Command, step.Want)
 			}
@@ -143,6 +144,7 @@ func newScript(t *testing.T, systemCommands commandFunc) *script {
 			"dir":      shortdir.New(t),
 			"redlock":  binary,
 			"test":     testBinary,
+			"timeout":  clitest.SlowTimeout.String(),
 			"briskly":  "--ttl 8s --node-timeout 1s",
 			"forever":  "while :; do sleep 0.05; done",
 			"obedient": "sleep 1000 & trap 'kill $!; exit 5' USR1; echo ready; wait",

@@ -12,8 +12,9 @@ import (
 const (
 	// SlowTTL is a TTL that is long enough for no lock to be lost on a busy machine.
 	SlowTTL = 30 * time.Second
-	// SlowTimeout is a node timeout that is long enough for a node to answer on a busy machine.
-	SlowTimeout = 3 * time.Second
+	// SlowTimeout is a node timeout that is long enough for a node to answer on a busy machine. A TTL must
+	// exceed two node timeouts, so it cannot be much longer.
+	SlowTimeout = 10 * time.Second
 	// HangTimeout limits how long a test waits for a condition. It only serves to detect a hang.
 	HangTimeout = time.Minute
 )

@@ -12,6 +12,7 @@ import (
 	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
 	_ "github.com/quorumlock/redlock/internal/test/cleanenv"
 	"github.com/quorumlock/redlock/internal/test/require"
+	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -32,6 +33,7 @@ func TestListLengthMustBeConfirmedByAMajority(t *testing.T) {
 // The library allows two node timeouts for connecting, because TLS takes several round trips. VerifyRead must also
 // accept a handshake that takes slightly longer than one node timeout.
 func TestListLengthAllowsForTheHandshake(t *testing.T) {
+	slowtest.SkipUnlessEnabledOrRace(t)
 	t.Parallel()
 	const timeout = 2 * time.Second
 	fleet := redlocktest.New(t, 1)

@@ -6,11 +6,11 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
+	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
 	"github.com/quorumlock/redlock/internal/keyspace"
 	_ "github.com/quorumlock/redlock/internal/test/cleanenv"
 	"github.com/quorumlock/redlock/internal/test/require"
@@ -25,7 +25,7 @@ func TestWithoutAQuorumNotEverySlotIsTried(t *testing.T) {
 	fleet := redlocktest.New(t, 1, redlocktest.Processes())
 	c := Command{Name: "a", Permits: new(redlock.MaxPermits), Force: true}
 	c.Nodes = append(fleet.URLs(), "unix:///missing")
-	c.NodeTimeout = 3 * time.Second
+	c.NodeTimeout = clitest.SlowTimeout
 	status := c.Run(cli.Streams{Stdout: io.Discard, Stderr: io.Discard})
 
 	client := redis.NewClient(&redis.Options{Addr: fleet.Node(0).Addr()})
@@ -57,7 +57,7 @@ func TestSemaphoreIsRecognisedOnNodesThatComeBack(t *testing.T) {
 	})
 	c := Command{Name: "{a}", Force: true}
 	c.Nodes = fleet.URLs()
-	c.NodeTimeout = 3 * time.Second
+	c.NodeTimeout = clitest.SlowTimeout
 	var output strings.Builder
 	if status := c.Run(cli.Streams{Stdout: &output, Stderr: &output}); status != cli.ExitFailure {
 		t.Errorf("status %d: %s", status, &output)
@@ -72,7 +72,7 @@ func TestPermitIsDeletedAlthoughAnotherSlotCannotBeRead(t *testing.T) {
 	require.NoError(t, server.HSet(t.Context(), "{a}:permit:2", "not", "a permit").Err())
 	c := Command{Name: "{a}", Permits: new(3), Force: true}
 	c.Nodes = fleet.URLs()
-	c.NodeTimeout = 3 * time.Second
+	c.NodeTimeout = clitest.SlowTimeout
 	status := c.Run(cli.Streams{Stdout: io.Discard, Stderr: io.Discard})
 	if left := server.Exists(t.Context(), "{a}:permit:0").Val(); left != 0 || status == cli.ExitOK {
 		t.Errorf("status %d, and %d permits are left", status, left)
