@@ -54,6 +54,9 @@ func TestClusterIsReadyImmediately(t *testing.T) {
 		{9, 0, []int{0, 1820, 3641, 5461, 7282, 9102, 10923, 12743, 14564}},
 	} {
 		t.Run(fmt.Sprintf("%d masters with %d replicas", c.masters, c.replicas), func(t *testing.T) {
+			if c.masters != 3 { // Starting a cluster is costly, so the default suite keeps only the typical layout.
+				slowtest.SkipUnlessEnabledOrRace(t)
+			}
 			t.Parallel()
 			cluster := redlocktest.NewCluster(t, c.masters,
 				redlocktest.ClusterReplicas(c.replicas), redlocktest.ClusterNodeTimeout(15*time.Second))

@@ -104,11 +104,13 @@ type recordingTest struct {
 func (r *recordingTest) Errorf(format string, args ...any) { r.failure = fmt.Sprintf(format, args...) }
 
 func TestLoseFailsTheTestWithoutALock(t *testing.T) {
-	for wantMessage, locker := range map[string]*redlock.Locker{`no lock on "x"`: redlocktest.NewLocker(t), "is nil": nil} {
-		recorder := &recordingTest{TB: t}
-		redlocktest.Lose(recorder, locker, "x")
-		if !strings.Contains(recorder.failure, wantMessage) {
-			t.Errorf("the failure %q does not say %q", recorder.failure, wantMessage)
+	synctest.Test(t, func(t *testing.T) {
+		for wantMessage, locker := range map[string]*redlock.Locker{`no lock on "x"`: redlocktest.NewLocker(t), "is nil": nil} {
+			recorder := &recordingTest{TB: t}
+			redlocktest.Lose(recorder, locker, "x")
+			if !strings.Contains(recorder.failure, wantMessage) {
+				t.Errorf("the failure %q does not say %q", recorder.failure, wantMessage)
+			}
 		}
-	}
+	})
 }

@@ -14,6 +14,7 @@ import (
 
 	_ "github.com/quorumlock/redlock/internal/test/racecrash" // This avoids a race detector crash in synctest bubbles.
 	"github.com/quorumlock/redlock/internal/test/scenario"
+	"github.com/quorumlock/redlock/internal/test/slowtest"
 )
 
 // hangTimeout bounds every wait. It detects a hang and is not a performance requirement.
@@ -84,10 +85,17 @@ func (spec fleetSpec) run(t *testing.T, f func(fx *fixture)) {
 	if spec.needsFaketime {
 		RequireFaketime(t)
 	}
+	runsInBubble := slices.ContainsFunc(spec.kinds, func(k fleetKind) bool { return k.hasTag("piped") })
 	var all sync.WaitGroup
 	for _, k := range spec.kinds {
 		all.Go(func() {
-			k.run(t, func(t *testing.T) { f(newFixture(t, k, New(t, spec.size, slices.Concat(k.opts, spec.opts)...))) })
+			k.run(t, func(t *testing.T) {
+				// In real time, a stall of this process can outlast the delays and TTLs that the steps rely on.
+				if runsInBubble && !k.hasTag("piped") {
+					slowtest.SkipUnlessEnabledOrRace(t)
+				}
+				f(newFixture(t, k, New(t, spec.size, slices.Concat(k.opts, spec.opts)...)))
+			})
 		})
 	}
 	all.Wait()
