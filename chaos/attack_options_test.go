@@ -162,7 +162,7 @@ func TestAttackRespectsTheACLOfTestNodes(t *testing.T) {
 func requireStoredMaxTTL(t *testing.T, fleet *redlocktest.Fleet, want time.Duration) {
 	t.Helper()
 	// No test expects this MaxTTL, which the Locker reports if the nodes have none.
-	locker, err := redlock.New(fleet.Clients(), redlock.WithMaxTTL(17*time.Second))
+	locker, err := redlock.New(fleet.Clients(), redlock.WithMaxTTL(17*time.Second), redlock.WithNodeTimeout(4*time.Second))
 	require.NoError(t, err)
 	defer locker.Close()
 	_ = locker.Ready(t.Context()) // Nodes in quarantine report their MaxTTL too.

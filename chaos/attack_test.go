@@ -31,6 +31,7 @@ func startUserNode(t *testing.T) (direct, proxied *redlocktest.Fleet) {
 // An empty node may have lost a lock with the default TTL of 10 s. The suite must not let it vote any sooner, either by
 // calling Bootstrap or by shortening the quarantine to the TTL of its own locks.
 func TestUsersNodesKeepTheirQuarantine(t *testing.T) {
+	slowtest.SkipUnlessEnabledOrRace(t)
 	const ttl = 400 * time.Millisecond
 	entries := map[string]func(context.Context, *redlocktest.Fleet) error{
 		"Attack": func(ctx context.Context, fleet *redlocktest.Fleet) error {

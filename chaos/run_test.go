@@ -37,7 +37,7 @@ func fakePlayer(run func(fault.Plan) Outcome) Player {
 
 // These fake tiers panic or hang on the plan of seed 4.
 func init() {
-	for tier, end := range map[Tier]func(){"panic: too much": func() { panic("too much") }, "SIGQUIT": func() { time.Sleep(time.Hour) }} {
+	for tier, end := range map[Tier]func(){"panic: too much": func() { panic("too much") }, "SIGQUIT": hang} {
 		p := fakePlayer(func(p fault.Plan) Outcome {
 			if p.Seed == 4 {
 				end()
@@ -56,6 +56,28 @@ func init() {
 	Register("races", p)
 }
 
+// hangMarkerEnv names a file that a child process creates when its plan begins to hang.
+const hangMarkerEnv = "CHAOS_TEST_HANG_MARKER"
+
+func hang() {
+	if marker := os.Getenv(hangMarkerEnv); marker != "" {
+		if err := os.WriteFile(marker, nil, 0o600); err != nil {
+			panic(err)
+		}
+	}
+	time.Sleep(time.Hour)
+}
+
+// waitForFile returns when the file exists or ctx is cancelled.
+func waitForFile(ctx context.Context, path string) {
+	for ctx.Err() == nil {
+		if _, err := os.Stat(path); err == nil {
+			return
+		}
+		time.Sleep(10 * time.Millisecond)
+	}
+}
+
 // If a child process dies, that is a violation: its plan is saved, and the run continues. If the run is interrupted
 // while a child hangs, the child prints its stacks. The verdict is then undecided, since the plan may only be long.
 func TestCrash(t *testing.T) {
@@ -65,11 +87,13 @@ func TestCrash(t *testing.T) {
 	for crashText, runs := range map[string]int{"panic: too much": 10, "SIGQUIT": 4} {
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
-		found, err := Run(ctx, Config{Tier: Tier(crashText), Seed: 1, Runs: runs, Dir: t.TempDir(), Progress: func(f *Found) {
-			if crashText == "SIGQUIT" && f.Runs == 3 {
-				time.AfterFunc(interruptGrace, stop) // By then the fourth plan has begun.
-			}
-		}})
+		marker := filepath.Join(t.TempDir(), "hanging")
+		t.Setenv(hangMarkerEnv, marker)
+		go func() {
+			waitForFile(ctx, marker)
+			stop()
+		}()
+		found, err := Run(ctx, Config{Tier: Tier(crashText), Seed: 1, Runs: runs, Dir: t.TempDir()})
 		var r report.Report
 		found.Report(&r)
 		c := found.Checks["process"]
@@ -299,18 +323,20 @@ func TestJudgeReportsBrokenLocks(t *testing.T) {
 // A lock that takes 30 ms to acquire when it is free violates liveness (C3) only if Subject.RoundTrip enables the limit
 // for each call.
 func TestJudgeChecksEachCallOnlyWithRoundTrip(t *testing.T) {
-	t.Parallel()
 	slow := func(context.Context, string, time.Duration) (*Taken, error) {
 		time.Sleep(30 * time.Millisecond)
 		return &Taken{Unlock: func(context.Context) error { return nil }}, nil
 	}
 	cfg := Config{Plan: "tier nodes\nnodes 1\nclients 1\nnames 1\nttl 100ms\nduration 100ms\n", Floors: check.Tally{Holds: 1}}
 	for roundTrip, want := range map[time.Duration]report.Verdict{0: report.OK, time.Millisecond: report.Violated} {
-		found, err := Judge(t.Context(), redlocktest.New(t, 1), cfg, Subject{Take: slow, RoundTrip: roundTrip})
-		require.NoError(t, err)
-		if got := found.Checks["progress"].Verdict; got != want {
-			t.Errorf("with a round trip of %v progress is %v: %v", roundTrip, got, found.Err())
-		}
+		inSimulatedTime(t, func(t *testing.T) {
+			fleet := redlocktest.New(t, 1, redlocktest.Piped())
+			found, err := Judge(t.Context(), fleet, cfg, Subject{Take: slow, RoundTrip: roundTrip})
+			require.NoError(t, err)
+			if got := found.Checks["progress"].Verdict; got != want {
+				t.Errorf("with a round trip of %v progress is %v: %v", roundTrip, got, found.Err())
+			}
+		})
 	}
 }
 

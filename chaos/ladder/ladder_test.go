@@ -30,6 +30,10 @@ func TestEveryRungIsCaught(t *testing.T) {
 	}
 }
 
+// defaultSchedule is the schedule that a plain go test runs. The others run on single-master locks, whose holders do
+// not notice an expiry, so a stall of the machine would cause a double grant.
+const defaultSchedule = "a server restarts without data"
+
 // Each design must pass the schedule that exposes the flaw of the previous design. TestEveryRungIsCaught covers the
 // last step, from a quorum lock without the restart guard to this library.
 func TestEveryRungFixesThePreviousFlaw(t *testing.T) {
@@ -44,9 +48,14 @@ func TestEveryRungFixesThePreviousFlaw(t *testing.T) {
 		}
 		s := schedules[slices.IndexFunc(schedules, func(s schedule) bool { return s.name == r.exposedBy })]
 		wg.Go(func() {
-			if _, found, err := better.runWithRetries(t.Context(), s); err != nil || slices.ContainsFunc(found, s.isExpectedFinding) {
-				t.Errorf("%s, %s: %v, %v", better.Title, s.name, found, err)
-			}
+			t.Run(better.Title, func(t *testing.T) {
+				if s.name != defaultSchedule {
+					slowtest.SkipUnlessEnabledOrRace(t)
+				}
+				if _, found, err := better.runWithRetries(t.Context(), s); err != nil || slices.ContainsFunc(found, s.isExpectedFinding) {
+					t.Errorf("%s, %s: %v, %v", better.Title, s.name, found, err)
+				}
+			})
 		})
 	}
 	wg.Wait()

@@ -24,7 +24,7 @@ func TestFailedInjectionAtFailpointIsReported(t *testing.T) {
 		if !errors.Is(err, nemesis.ErrUnsupported) {
 			t.Errorf("got error %v, want ErrUnsupported", err)
 		}
-	case <-time.After(5 * time.Second):
+	case <-time.After(hangTimeout):
 		t.Error("the injection was not reported")
 	}
 }

@@ -15,10 +15,14 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
+// hangTimeout bounds every wait. It detects a hang and is not a performance requirement.
+const hangTimeout = 20 * time.Second
+
 // startNodesAndLocker starts n nodes that support failpoints, and connects a Locker to them.
 func startNodesAndLocker(t *testing.T, n int, opts ...redlocktest.Option) (*Nodes, *redlock.Locker) {
 	fleet := redlocktest.New(t, n, append(opts, redlocktest.Tapped())...)
-	locker, err := redlock.New(fleet.Clients(), redlock.WithoutRestartGuard(), redlock.WithTTL(20*time.Second))
+	locker, err := redlock.New(fleet.Clients(),
+		redlock.WithoutRestartGuard(), redlock.WithTTL(3*hangTimeout), redlock.WithNodeTimeout(hangTimeout))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -45,10 +49,10 @@ func TestArmWhileDisarming(t *testing.T) {
 		}
 		select {
 		case <-hits:
-		case <-time.After(5 * time.Second):
+		case <-time.After(hangTimeout):
 			t.Fatalf("iteration %d: the failpoint did not fire", i)
 		}
-		if err := lock.Unlock(t.Context()); err != nil && !errors.Is(err, redlock.ErrNoQuorum) { // A busy machine may miss the quorum.
+		if err := lock.Unlock(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -69,7 +73,7 @@ func TestBackup(t *testing.T) {
 	if err != nil || !nodes.Can(fault.Backup, false) {
 		t.Fatal(err)
 	}
-	require.Eventually(t, 5*time.Second, "the replication ID changes", func() bool { return replicationID() != before })
+	require.Eventually(t, hangTimeout, "the replication ID changes", func() bool { return replicationID() != before })
 	if v := db.Get(t.Context(), "k").Val(); v != "kept" {
 		t.Errorf("got value %q after the backup, want %q", v, "kept")
 	}
