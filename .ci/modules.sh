@@ -11,8 +11,7 @@ without() { grep -vxF -f <(printf '%s\n' "$@"); }
 
 add_ons() { modules | without .; }
 
-# tidy_modules completes a dependency update. Dependabot tidies only the modules that it changes, and not the modules
-# that depend on them through a replace directive.
+# tidy_modules carries a dependency update into the modules that use the updated module through a replace directive.
 tidy_modules() {
 	local module
 	for module in $(modules); do

@@ -35,6 +35,7 @@ func TestEveryModuleIsUpdatedAndScanned(t *testing.T) {
 			Directories []string `yaml:"directories"`
 			Schedule    struct{ Interval string }
 			Groups      map[string]struct{ Patterns []string }
+			Allow       []map[string]string
 			Ignore      []struct {
 				Name string `yaml:"dependency-name"`
 			}
