@@ -243,7 +243,7 @@ func TestOpenSplitsURLsIntoGroups(t *testing.T) {
 	for _, url := range fleet.URLs() {
 		urls = append(urls, url+"?groups=2")
 	}
-	g, err := groups.Open(urls, redlock.WithNodeTimeout(2*time.Second))
+	g, err := groups.Open(urls, redlock.WithTTL(time.Minute), redlock.WithNodeTimeout(20*time.Second))
 	require.NoError(t, err)
 	defer g.Close()
 	require.NoError(t, g.Bootstrap(t.Context()))

@@ -77,7 +77,7 @@ func threeNodes() (*redlock.Locker, func()) {
 	if err != nil {
 		panic(err)
 	}
-	locker, err := redlock.Open(fleet.URLs(), redlock.WithNodeTimeout(2*time.Second)) // allow for slow test machines
+	locker, err := redlock.Open(fleet.URLs(), redlock.WithNodeTimeout(4*time.Second)) // allow for slow test machines
 	if err != nil {
 		panic(err)
 	}

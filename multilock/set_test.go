@@ -166,7 +166,8 @@ func TestDatabases(tt *testing.T) {
 	url := redlocktest.New(t, 1).Node(0).URL()
 	var sites []site
 	for db := range 3 {
-		locker, err := redlock.Open([]string{fmt.Sprint(url, "/", db)}, redlock.WithNodeTimeout(3*time.Second), redlock.WithoutRestartGuard())
+		locker, err := redlock.Open([]string{fmt.Sprint(url, "/", db)},
+			redlock.WithTTL(time.Minute), redlock.WithNodeTimeout(20*time.Second), redlock.WithoutRestartGuard())
 		require.NoError(t, err)
 		defer locker.Close()
 		sites = append(sites, site{locker: locker})

@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/redis/goredis"
 	"github.com/quorumlock/redlock/internal/test/conformance"
+	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -21,6 +22,7 @@ func dialingClient(t *testing.T, n *redlocktest.Node, dial conformance.Dial) *re
 }
 
 func TestGoRedisDuplex(t *testing.T) {
+	slowtest.SkipUnlessEnabledOrRace(t)
 	t.Parallel()
 	conformance.TestDuplex(t, func(t *testing.T, n *redlocktest.Node, dial conformance.Dial) node.Client {
 		const nodeTimeout = time.Minute // The tests' own deadlines expire first.
@@ -29,6 +31,7 @@ func TestGoRedisDuplex(t *testing.T) {
 }
 
 func TestGoRedis(t *testing.T) {
+	slowtest.SkipUnlessEnabledOrRace(t)
 	t.Parallel()
 	conformance.Test(t, func(n *redlocktest.Node, o node.Options, dial conformance.Dial) *node.Redis {
 		return node.New(dialingClient(t, n, dial), o)

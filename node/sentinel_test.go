@@ -15,6 +15,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
@@ -54,6 +55,7 @@ func (s *fixedMasterSentinel) serve(conn net.Conn) {
 // The node must switch to the second Sentinel when the first hangs. On its own, go-redis would keep querying the first,
 // because each dial fails with a context error.
 func TestMasterIsReachedWhileASentinelHangs(t *testing.T) {
+	slowtest.SkipUnlessEnabledOrRace(t)
 	t.Parallel()
 	master := redlocktest.New(t, 1, redlocktest.Piped()).Node(0)
 	sentinels := map[string]*fixedMasterSentinel{"127.0.0.1:2": {}, "127.0.0.1:3": {latency: 50 * time.Millisecond}}
@@ -84,6 +86,7 @@ func TestMasterIsReachedWhileASentinelHangs(t *testing.T) {
 
 // A dial to an unreachable master hangs until it times out. It must not delay the dial to the new master.
 func TestNewMasterIsReachedWhileADialToTheOldOneHangs(t *testing.T) {
+	slowtest.SkipUnlessEnabledOrRace(t)
 	t.Parallel()
 	newMaster := redlocktest.New(t, 1).Node(0)
 	var masterDials atomic.Int32

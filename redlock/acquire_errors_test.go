@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/multilock"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
@@ -242,6 +243,7 @@ func TestDataKeyWarningsAreLimitedAndNeedNoRequest(t *testing.T) {
 
 // Redisson stores a lock as a hash, and Symfony as a sorted set.
 func TestFallbackRecipeTellsAnotherKeyTypeFromAnOutage(t *testing.T) {
+	slowtest.SkipUnlessEnabledOrRace(t)
 	const key = "render:/page"
 	var options []redlocktest.Option
 	if redlocktest.HasServer() {

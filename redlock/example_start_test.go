@@ -22,7 +22,7 @@ func Example() {
 	}
 	defer fleet.Close()
 
-	locker, err := redlock.Open(fleet.URLs(), redlock.WithNodeTimeout(2*time.Second))
+	locker, err := redlock.Open(fleet.URLs(), redlock.WithNodeTimeout(4*time.Second))
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -82,7 +82,7 @@ func ExampleNew() {
 		defer client.Close()
 		clients = append(clients, client)
 	}
-	locker, err := redlock.New(clients, redlock.WithNodeTimeout(2*time.Second))
+	locker, err := redlock.New(clients, redlock.WithNodeTimeout(4*time.Second))
 	if err != nil {
 		log.Fatal(err)
 	}

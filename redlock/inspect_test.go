@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -151,20 +152,22 @@ func TestListShowsOnlyNamesThatMayBeHeld(t *testing.T) {
 // The name of a slot is twice as long as that of its semaphore.
 func TestSlotsOfTheLongestNameCanBeListedInspectedAndDeleted(t *testing.T) {
 	t.Parallel()
-	locker := redlocktest.NewLocker(t)
-	semaphore := locker.Semaphore(strings.Repeat("n", 64<<10), 1)
-	if _, err := semaphore.Acquire(t.Context(), redlock.Lease(10*time.Second)); err != nil {
-		t.Fatalf("Acquire: %.200v", err)
-	}
-	if held, err := locker.List(t.Context(), ""); len(held) != 1 {
-		t.Errorf("List: %d permits, error %.200v", len(held), err)
-	}
-	if _, err := semaphore.Inspect(t.Context()); err != nil {
-		t.Errorf("Inspect: %.200v", err)
-	}
-	if err := semaphore.ForceUnlock(t.Context()); err != nil {
-		t.Errorf("ForceUnlock: %.200v", err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		locker := redlocktest.NewLocker(t)
+		semaphore := locker.Semaphore(strings.Repeat("n", 64<<10), 1)
+		if _, err := semaphore.Acquire(t.Context(), redlock.Lease(10*time.Second)); err != nil {
+			t.Fatalf("Acquire: %.200v", err)
+		}
+		if held, err := locker.List(t.Context(), ""); len(held) != 1 {
+			t.Errorf("List: %d permits, error %.200v", len(held), err)
+		}
+		if _, err := semaphore.Inspect(t.Context()); err != nil {
+			t.Errorf("Inspect: %.200v", err)
+		}
+		if err := semaphore.ForceUnlock(t.Context()); err != nil {
+			t.Errorf("ForceUnlock: %.200v", err)
+		}
+	})
 }
 
 // An application may use the key of a record as a lock name. Value then has the record, but Meta must not.

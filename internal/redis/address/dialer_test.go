@@ -73,11 +73,11 @@ func TestLoginUsesTheCommandTimeout(t *testing.T) {
 	require.NoError(t, err)
 	client := a.NewLockerClient(20 * time.Millisecond)
 	defer client.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*hangTimeout)
 	defer cancel()
 	began := time.Now()
 	_, _ = client.Options().Dialer(ctx, "tcp", a.Name())
-	require.Equal(t, "gave up early", time.Since(began) < 5*time.Second, true)
+	require.Equal(t, "gave up early", time.Since(began) < hangTimeout, true)
 }
 
 // The dialer probes whether the server requires a password. If the server rejects the connection instead, the client
@@ -94,7 +94,7 @@ func TestRefusalReachesTheClient(t *testing.T) {
 	conn, err := options.Dialer(t.Context(), "tcp", options.Addr)
 	require.NoError(t, err)
 	defer conn.Close()
-	_ = conn.SetDeadline(time.Now().Add(5 * time.Second))
+	_ = conn.SetDeadline(time.Now().Add(hangTimeout))
 	line, _ := bufio.NewReader(conn).ReadString('\n')
 	require.Equal(t, line, strings.Contains(line, "max number"), true)
 	require.Eventually(t, hangTimeout, "the probe connection is closed", func() bool { return closed.Load() == 1 })

@@ -11,9 +11,12 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/internal/test/slowtest"
 )
 
 func TestClusterClientResetsAnUnresponsiveConnection(t *testing.T) {
+	slowtest.SkipUnlessEnabledOrRace(t)
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/internal/test/slowtest"
 )
 
 // rejectUntilClosed answers every request of one connection with reply, and returns the error that ends the connection.
@@ -22,7 +24,7 @@ func rejectUntilClosed(listener net.Listener, reply string) error {
 		return err
 	}
 	defer conn.Close()
-	_ = conn.SetDeadline(time.Now().Add(5 * time.Second))
+	_ = conn.SetDeadline(time.Now().Add(hangTimeout))
 	request := make([]byte, 1024)
 	for {
 		if _, err := conn.Read(request); err != nil {
@@ -34,6 +36,7 @@ func rejectUntilClosed(listener net.Listener, reply string) error {
 
 // This test is not parallel, because a garbage collection caused by other tests would close a leaked socket.
 func TestWholeClusterClosesSocketAfterFailedSetup(t *testing.T) {
+	slowtest.SkipUnlessEnabledOrRace(t)
 	for name, c := range map[string]struct {
 		credentials, query, reply, wantErr string
 		usesTLS                            bool

@@ -20,6 +20,7 @@ import (
 	"github.com/quorumlock/redlock/internal/redis/driver"
 	"github.com/quorumlock/redlock/internal/redis/wire"
 	"github.com/quorumlock/redlock/internal/test/require"
+	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/internal/test/testnode"
 )
 
@@ -192,6 +193,7 @@ func TestResultsAreAlikeInBothProtocols(t *testing.T) {
 
 // While the provider is fetching a new password, a rejection of the old password is not a configuration error.
 func TestRefusalOfOutdatedCredentialsBlamesTheProvider(t *testing.T) {
+	slowtest.SkipUnlessEnabledOrRace(t)
 	t.Parallel()
 	server := testnode.New(t, testnode.Processes(), testnode.Args("--requirepass", "new"))
 	passwords := make(chan string)

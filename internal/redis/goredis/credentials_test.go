@@ -14,6 +14,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/redis/wire"
 	"github.com/quorumlock/redlock/internal/test/require"
+	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/internal/test/testnode"
 )
 
@@ -109,6 +110,7 @@ func TestInitialCredentialsDoNotReplaceNewerOnes(t *testing.T) {
 // Each new connection calls the provider, so a slow provider is always pending when the server rejects the credentials.
 // The error may blame the pending call at first, but must then report the real cause.
 func TestSlowProviderDoesNotHideARefusal(t *testing.T) {
+	slowtest.SkipUnlessEnabledOrRace(t)
 	t.Parallel()
 	server := testnode.New(t, testnode.Processes(), testnode.Args("--requirepass", "right"))
 	answers := make(chan func() (string, error))

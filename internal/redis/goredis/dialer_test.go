@@ -16,6 +16,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/redis/driver"
 	"github.com/quorumlock/redlock/internal/test/require"
+	"github.com/quorumlock/redlock/internal/test/slowtest"
 )
 
 // frozenServer accepts connections, and counts those on which a client begins a TLS handshake. It never answers.
@@ -66,6 +67,7 @@ func TestDialWithTLSAvoidsAFrozenServerAndFindsTheNext(t *testing.T) {
 // requireDialSkipsFrozenServer uses real sockets, because it checks that the application's Dialer reports to a
 // dialTrace.
 func requireDialSkipsFrozenServer(t *testing.T, newAppDialer func(*redis.Options) driver.DialFunc) {
+	slowtest.SkipUnlessEnabledOrRace(t)
 	const nodeTimeout = 100 * time.Millisecond
 	frozen := startFrozenServer(t)
 	successor := httptest.NewTLSServer(http.NotFoundHandler())

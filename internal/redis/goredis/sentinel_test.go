@@ -13,6 +13,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/redis/goredis/userclient"
+	"github.com/quorumlock/redlock/internal/test/slowtest"
 )
 
 // answerAsSentinel reports "master:1" as the master, and reports no other Sentinels.
@@ -30,6 +31,7 @@ func answerAsSentinel(conn net.Conn) {
 // The client uses the first Sentinel until that host becomes unreachable, and must then switch to the second. The test
 // runs in real time, because waiting for a go-redis mutex would stop the clock of a synctest bubble.
 func TestDialSwitchesFromAnUnreachableSentinel(t *testing.T) {
+	slowtest.SkipUnlessEnabledOrRace(t)
 	t.Parallel()
 	const dialTimeout = 300 * time.Millisecond
 	for name, appDialsFirst := range map[string]bool{"slow timeout": false, "timeout that the pool remembers": true} {

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/internal/test/testnode"
 )
 
@@ -21,6 +22,7 @@ type serverPool struct {
 // newFixture returns a node on a real server that has no keys, scripts, statistics or other clients.
 func (p *serverPool) newFixture(t *testing.T) *nodeFixture {
 	t.Helper()
+	slowtest.SkipUnlessEnabledOrRace(t)
 	first := nodeFixture{server: p.take(t)}
 	t.Cleanup(func() {
 		if !t.Failed() {

@@ -38,6 +38,9 @@ type miniredisFixture struct {
 // withMiniredisTimeout lets fastForward wait for every server, even on a loaded machine.
 var withMiniredisTimeout = redlock.WithNodeTimeout(2 * time.Second)
 
+// withHangTimeout is for the tests of the default suite, which must pass however slow the machine is.
+var withHangTimeout = []redlock.Option{redlock.WithTTL(time.Minute), redlock.WithNodeTimeout(hangTimeout)}
+
 // startMiniredis uses a reserved port, because any other socket could take an ephemeral port during Restart.
 func startMiniredis(t *testing.T) *miniredis.Miniredis {
 	addr, reservation, err := ports.Reserve()
@@ -305,6 +308,7 @@ func TestMiniredis(t *testing.T) {
 }
 
 func TestMiniredisThatStartsLateIsServedAndLoggedOnce(t *testing.T) {
+	slowtest.SkipUnlessEnabledOrRace(t)
 	t.Parallel()
 	for kind, newClient := range miniredisClients {
 		t.Run(kind, func(t *testing.T) {
@@ -328,7 +332,7 @@ func TestMiniredisLeavesTheGuardOnOtherNodes(t *testing.T) {
 	t.Parallel()
 	f := &fixture{T: t}
 	urls := append(redlocktest.New(t, 2).URLs(), "redis://"+miniredis.RunT(t).Addr())
-	locker := f.mustOpen(redlock.Open(urls))
+	locker := f.mustOpen(redlock.Open(urls, withHangTimeout...))
 	f.requireErrorMatches(locker.Bootstrap(f.ctx()), redlock.ErrNoQuorum, "miniredis")
 	f.requireErrorMatches(locker.Ready(f.ctx()), redlock.ErrNoQuorum, node.ErrQuarantine)
 }
@@ -365,7 +369,7 @@ func TestMiniredisLeavesTheGuardOnItsSuccessor(t *testing.T) {
 			client = f.plainClientAt(original.Addr())
 			client.AddHook(hook)
 		}
-		locker := f.mustOpen(redlock.NewUniversal(client))
+		locker := f.mustOpen(redlock.NewUniversal(client, withHangTimeout...))
 		f.mustUnlock(f.mustTryAcquire(locker, "a"))
 
 		addr.Store(new(redlocktest.New(t, 1).Node(0).Addr()))

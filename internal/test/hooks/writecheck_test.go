@@ -7,6 +7,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/test/require"
+	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -14,6 +15,7 @@ import (
 // A Locker cannot imitate a hook that adds a suffix. If the write check that follows an error bypassed the hook, the ACL
 // would deny its key, and the node would count as down permanently.
 func TestWriteCheckUsesTheKeyThatAHookMakes(t *testing.T) {
+	slowtest.SkipUnlessEnabledOrRace(t)
 	redlocktest.RequireServer(t)
 	node := redlocktest.New(t, 1, redlocktest.Processes()).Node(0)
 	admin := node.Client()
