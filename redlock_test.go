@@ -3,6 +3,7 @@
 package redlock_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"flag"
@@ -29,14 +30,17 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// defaultTTL is the library's default. Only tests that wait for the TTL to pass use shortTTL.
 const (
-	defaultTTL = 10 * time.Second
-	shortTTL   = 4 * time.Second
+	// longTTL allows for a long node timeout, so that the tests pass on a loaded machine.
+	longTTL = time.Minute
+	// shortTTL is for the tests that wait for the TTL to pass.
+	shortTTL = 6 * time.Second
+	// hangTimeout only stops a test that hangs.
+	hangTimeout = 30 * time.Second
 )
 
 // startFleet starts and bootstraps five independent masters. It returns them with a function that opens a new Locker.
-func startFleet(t *testing.T, ttl time.Duration) (*redlocktest.Fleet, func(...redlock.Option) *redlock.Locker) {
+func startFleet(t *testing.T) (*redlocktest.Fleet, func(...redlock.Option) *redlock.Locker) {
 	t.Parallel()
 	opts := []redlocktest.Option{redlocktest.Tapped()}
 	if redlocktest.HasServer() {
@@ -44,29 +48,23 @@ func startFleet(t *testing.T, ttl time.Duration) (*redlocktest.Fleet, func(...re
 	}
 	fleet := redlocktest.New(t, 5, opts...)
 	open := func(extra ...redlock.Option) *redlock.Locker {
-		// Use a generous node timeout so that the tests pass on a loaded machine.
-		locker, err := redlock.Open(fleet.URLs(), append([]redlock.Option{redlock.WithTTL(ttl), redlock.WithNodeTimeout(ttl / 4)}, extra...)...)
+		defaults := []redlock.Option{
+			redlock.WithTTL(longTTL), redlock.WithMaxTTL(longTTL), redlock.WithNodeTimeout(longTTL / 3),
+		}
+		locker, err := redlock.Open(fleet.URLs(), append(defaults, extra...)...)
 		if err != nil {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { _ = locker.Close() })
 		return locker
 	}
-	operator := open()
-	for tries := 1; ; tries++ {
-		err := operator.Bootstrap(ctx) // This is equivalent to redlock init. No locks are held yet.
-		if err == nil {
-			return fleet, open
-		}
-		if tries == 20 {
-			t.Fatal(err)
-		}
-	}
+	require.NoError(t, open().Bootstrap(ctx)) // This is equivalent to redlock init. No locks are held yet.
+	return fleet, open
 }
 
 // At most one client holds a lock at any time, even while a minority of the nodes is killed.
 func TestOneHolderAtATime(t *testing.T) {
-	fleet, open := startFleet(t, defaultTTL)
+	fleet, open := startFleet(t)
 	var holders, maxHolders, done atomic.Int32
 	var maxMu sync.Mutex // It makes the Load and Store of maxHolders one step.
 	var wg sync.WaitGroup
@@ -101,14 +99,17 @@ func TestOneHolderAtATime(t *testing.T) {
 
 // A held lock is still renewed after a minority of the nodes fails, and other clients receive ErrHeld.
 func TestSurvivesAMinority(t *testing.T) {
-	fleet, open := startFleet(t, shortTTL)
-	lock, err := open().Lock(ctx, "deploy")
+	fleet, open := startFleet(t)
+	timeout := redlock.WithNodeTimeout(2500 * time.Millisecond) // It must be less than half of the TTL.
+	mine, other := open(redlock.WithTTL(shortTTL), timeout), open(timeout)
+	lock, err := mine.Lock(ctx, "deploy")
 	require.NoError(t, err)
 	fleet.Node(3).Kill()
 	fleet.Node(4).Pause()
+	defer fleet.Node(4).Resume() // Otherwise Close would wait for the node.
 	time.Sleep(shortTTL + time.Second)
 	require.NoError(t, lock.Err())
-	if _, err := open().TryLock(ctx, "deploy"); !errors.Is(err, redlock.ErrHeld) {
+	if _, err := other.TryLock(ctx, "deploy"); !errors.Is(err, redlock.ErrHeld) {
 		t.Errorf("TryLock by another client: got %v, want ErrHeld", err)
 	}
 	require.NoError(t, lock.Unlock(ctx))
@@ -116,7 +117,7 @@ func TestSurvivesAMinority(t *testing.T) {
 
 // Locks cannot be acquired without a quorum, and the error identifies the nodes that failed.
 func TestNoQuorum(t *testing.T) {
-	fleet, open := startFleet(t, defaultTTL)
+	fleet, open := startFleet(t)
 	locker := open()
 	for i := range 3 {
 		fleet.Node(i).Kill()
@@ -134,13 +135,13 @@ func TestAcquisitionSurvivesKilledMinority(t *testing.T) {
 	t.Parallel()
 	for _, point := range []redlocktest.Point{redlocktest.BeforeSend, redlocktest.BeforeReply} {
 		t.Run(point.String(), func(t *testing.T) {
-			fleet, open := startFleet(t, defaultTTL)
-			mine, other := open(), open()
-			killDuringAcquisition(fleet, 2, point)
-			lock, err := mine.Lock(ctx, "deploy")
+			fleet, open := startFleet(t)
+			lock, err := tryLockWhileKilling(t, open(), "deploy", fleet, 2, point)
 			require.NoError(t, err)
-			if _, err := other.TryLock(ctx, "deploy"); !errors.Is(err, redlock.ErrHeld) {
-				t.Errorf("TryLock by another client: got %v, want ErrHeld", err)
+			ctx, cancel := context.WithTimeout(ctx, hangTimeout)
+			defer cancel()
+			if _, err := open().TryLock(ctx, "deploy"); !errors.Is(err, redlock.ErrHeld) || ctx.Err() != nil {
+				t.Errorf("TryLock by another client: got %v, want ErrHeld before the deadline", err)
 			}
 			require.NoError(t, lock.Unlock(ctx))
 		})
@@ -150,49 +151,69 @@ func TestAcquisitionSurvivesKilledMinority(t *testing.T) {
 // Three nodes are killed after they have granted a lock, but before they reply. The call fails, and removes its keys
 // from the other two nodes.
 func TestAcquisitionFailsWithKilledMajority(t *testing.T) {
-	fleet, open := startFleet(t, time.Minute) // The keys must not disappear by expiring.
-	locker := open(redlock.WithNodeTimeout(defaultTTL / 4))
-	killDuringAcquisition(fleet, 3, redlocktest.BeforeReply)
-	if _, err := locker.TryLock(ctx, "deploy"); !errors.Is(err, redlock.ErrNoQuorum) {
+	fleet, open := startFleet(t)
+	_, err := tryLockWhileKilling(t, open(), "deploy", fleet, 3, redlocktest.BeforeReply)
+	if !errors.Is(err, redlock.ErrNoQuorum) {
 		t.Fatalf("got %v, want ErrNoQuorum", err)
 	}
-	for _, n := range fleet.Nodes()[3:] {
-		require.Eventually(t, 30*time.Second, n.Addr()+" no longer has the lock", func() bool {
-			return errors.Is(n.Client().Get(ctx, "deploy").Err(), redis.Nil)
-		})
-	}
+	// The wait is shorter than the TTL, so the keys cannot disappear by expiring.
+	require.Eventually(t, hangTimeout, "the remaining nodes no longer have the lock", func() bool {
+		return isMissing(fleet.Node(3), "deploy") && isMissing(fleet.Node(4), "deploy")
+	})
 }
 
-// killDuringAcquisition kills the first count nodes when an acquire request reaches the given point. The other nodes
-// delay their replies until then, so that the acquisition cannot finish earlier. The killed nodes in turn wait until
-// the others have executed the request, so that it cannot be abandoned before it is sent.
-func killDuringAcquisition(fleet *redlocktest.Fleet, count int, point redlocktest.Point) {
-	var executed, killed sync.WaitGroup
-	executed.Add(len(fleet.Nodes()) - count)
-	killed.Add(count)
-	for _, n := range fleet.Nodes()[:count] {
-		onFirstAcquire(n, point, func() {
-			executed.Wait()
-			n.Kill()
-			killed.Done()
-		})
-	}
-	for _, n := range fleet.Nodes()[count:] {
-		onFirstAcquire(n, redlocktest.BeforeReply, func() {
-			executed.Done()
-			killed.Wait()
-		})
-	}
+func isMissing(n *redlocktest.Node, key string) bool {
+	return errors.Is(n.Client().Get(ctx, key).Err(), redis.Nil)
 }
 
-// onFirstAcquire calls action when the first acquire request for a node reaches the given point. The request continues
-// after action returns.
-func onFirstAcquire(n *redlocktest.Node, point redlocktest.Point, action func()) {
-	actOnce := sync.OnceFunc(action)
+// tryLockWhileKilling calls TryLock, and kills the first count nodes when their requests have reached the given point.
+// The other nodes grant the lock before that, but reply only afterwards, so the call cannot finish earlier.
+func tryLockWhileKilling(
+	t *testing.T, locker *redlock.Locker, name string, fleet *redlocktest.Fleet, count int, point redlocktest.Point,
+) (lock *redlock.Lock, err error) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(ctx, hangTimeout)
+	defer cancel()
+	paused, resume := context.WithCancel(ctx)
+	defer resume()
+	var arrivals atomic.Int32
+	pause := func() {
+		arrivals.Add(1)
+		<-paused.Done()
+	}
+	victims, survivors := fleet.Nodes()[:count], fleet.Nodes()[count:]
+	for _, n := range victims {
+		onAcquire(n, point, pause)
+	}
+	for _, n := range survivors {
+		onAcquire(n, redlocktest.BeforeReply, pause)
+	}
+
+	var call sync.WaitGroup
+	call.Go(func() { lock, err = locker.TryLock(ctx, name) })
+	require.Eventually(t, hangTimeout, "all five requests are paused", func() bool { return arrivals.Load() >= 5 })
+	for i, n := range fleet.Nodes() {
+		hasExecuted := i >= count || point == redlocktest.BeforeReply
+		require.Equal(t, n.Addr()+" has the lock", !isMissing(n, name), hasExecuted)
+	}
+	for _, n := range victims {
+		n.Kill()
+	}
+	resume()
+	call.Wait()
+	require.Equal(t, "TryLock has returned before its deadline", ctx.Err(), nil)
+	return lock, err
+}
+
+// onAcquire calls action when an acquire request for a node reaches the given point. The request continues after
+// action returns.
+func onAcquire(n *redlocktest.Node, point redlocktest.Point, action func()) {
 	n.Tap(func(command redlocktest.Command) redlocktest.Action {
 		op, _, isRecognised := node.Recognise(command.Args())
-		if isRecognised && op == node.Acquire && command.Point == point {
-			actOnce()
+		// A new server does not know the script yet. It executes nothing, and the client repeats the request.
+		lacksScript := bytes.HasPrefix(command.Reply(), []byte("-NOSCRIPT"))
+		if isRecognised && op == node.Acquire && command.Point == point && !lacksScript {
+			action()
 		}
 		return redlocktest.Action{}
 	})
@@ -202,9 +223,8 @@ func onFirstAcquire(n *redlocktest.Node, point redlocktest.Point, action func())
 // to a second client.
 func TestRestartedNodeDoesNotVote(t *testing.T) {
 	// The long TTL avoids a renewal, which would find only two keys and lose the lock.
-	fleet, open := startFleet(t, time.Minute)
-	shortTimeout := redlock.WithNodeTimeout(time.Second)
-	mine, other := open(shortTimeout), open(shortTimeout)
+	fleet, open := startFleet(t)
+	mine, other := open(), open()
 	fleet.Node(3).Cut()
 	fleet.Node(4).Cut()
 	lock, err := mine.Lock(ctx, "deploy") // Only nodes 0 to 2 grant the lock.
@@ -222,7 +242,7 @@ func TestRestartedNodeDoesNotVote(t *testing.T) {
 
 // Fencing tokens increase with every acquisition of a lock, so a data store can reject stale writes.
 func TestTokensRise(t *testing.T) {
-	fleet, open := startFleet(t, defaultTTL)
+	fleet, open := startFleet(t)
 	lockers := []*redlock.Locker{open(), open()}
 	var last uint64
 	for i := range 20 {
@@ -242,11 +262,12 @@ func TestTokensRise(t *testing.T) {
 // A holder that is partitioned from the nodes detects the loss by its Until deadline, before another client can acquire
 // the lock. Reason reports the cause.
 func TestLossIsSignalledInTime(t *testing.T) {
-	fleet, open := startFleet(t, shortTTL)
-	lock, err := open().Lock(ctx, "deploy")
+	fleet, open := startFleet(t)
+	lock, err := open(redlock.WithTTL(shortTTL), redlock.WithNodeTimeout(time.Second)).Lock(ctx, "deploy")
 	require.NoError(t, err)
 	for _, n := range fleet.Nodes() {
 		n.Cut()
+		defer n.Mend() // Otherwise Close would wait for the node.
 	}
 	<-lock.Context().Done()
 	if now := time.Now(); context.Cause(lock.Context()) != redlock.ErrLost || lock.Until().After(now) {
@@ -260,7 +281,7 @@ func TestLossIsSignalledInTime(t *testing.T) {
 
 // Waiters are notified when the lock is released, and Fair serves them in arrival order.
 func TestWaitersAreServedInOrder(t *testing.T) {
-	fleet, open := startFleet(t, defaultTTL)
+	fleet, open := startFleet(t)
 	lock, err := open().Lock(ctx, "report")
 	require.NoError(t, err)
 	got := make(chan int, 3)
@@ -297,7 +318,7 @@ func waitForQueuedWaiters(t *testing.T, fleet *redlocktest.Fleet, name string, c
 
 // A shared lock admits multiple readers and excludes writers. A writer can downgrade without releasing the lock.
 func TestReadersShare(t *testing.T) {
-	_, open := startFleet(t, defaultTTL)
+	_, open := startFleet(t)
 	a, b := open(), open()
 	writer, err := a.Lock(ctx, "config")
 	require.NoError(t, err)
@@ -313,7 +334,7 @@ func TestReadersShare(t *testing.T) {
 
 // A semaphore never has more holders than permits.
 func TestPermits(t *testing.T) {
-	_, open := startFleet(t, defaultTTL)
+	_, open := startFleet(t)
 	gpu := open().Semaphore("gpu", 2)
 	first, err := gpu.Acquire(ctx)
 	require.NoError(t, err)
@@ -331,7 +352,7 @@ func TestPermits(t *testing.T) {
 
 // A multi-lock acquires either all of its locks or none, regardless of the order in which they are listed.
 func TestMultiLocksAreAllOrNone(t *testing.T) {
-	_, open := startFleet(t, defaultTTL)
+	_, open := startFleet(t)
 	locker := open()
 	both, err := multilock.New(locker, "alice", "bob").Lock(ctx)
 	require.NoError(t, err)
