@@ -224,20 +224,22 @@ func onAcquire(n *redlocktest.Node, point redlocktest.Point, action func()) {
 func TestRestartedNodeDoesNotVote(t *testing.T) {
 	// The long TTL avoids a renewal, which would find only two keys and lose the lock.
 	fleet, open := startFleet(t)
-	mine, other := open(), open()
-	fleet.Node(3).Cut()
-	fleet.Node(4).Cut()
-	lock, err := mine.Lock(ctx, "deploy") // Only nodes 0 to 2 grant the lock.
+	mine := open()
+	other := open(redlock.WithNodeTimeout(time.Second)) // TryLock may retry a split vote for two node timeouts.
+	lock, err := mine.Lock(ctx, "deploy")
 	require.NoError(t, err)
-	fleet.Node(3).Mend()
-	fleet.Node(4).Mend()
+	_, err = mine.Inspect(ctx, "deploy") // Inspect waits for all nodes, whereas Lock waits only for a majority.
+	require.NoError(t, err)
+	// Leave the lock only on nodes 0 to 2, as if the other requests had been lost.
+	for _, n := range fleet.Nodes()[3:] {
+		require.NoError(t, n.Client().Del(ctx, "deploy").Err())
+	}
 	require.NoError(t, fleet.Node(2).RestartEmpty())
 	for range 5 {
 		if second, err := other.TryLock(ctx, "deploy"); err == nil {
 			t.Fatalf("two holders: %d and %d", lock.Token(), second.Token())
 		}
 	}
-	require.NoError(t, lock.Unlock(ctx))
 }
 
 // Fencing tokens increase with every acquisition of a lock, so a data store can reject stale writes.
