@@ -274,6 +274,7 @@ func (f *fleet) requireNoLockLost() {
 // The node serves one request per millisecond, enough to renew 3,300 locks. newOverloadedClient returns after 1,000
 // goroutines have acquired and kept locks for the given time.
 func TestOverload(t *testing.T) {
+	slowtest.SkipUnlessEnabledOrRace(t)
 	t.Parallel()
 	modelNodes(1).subtest(t, "held locks survive, and new ones wait or are refused with the reason", func(f *client) {
 		var log strings.Builder

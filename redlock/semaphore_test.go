@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/multilock"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
@@ -16,6 +17,7 @@ import (
 
 // With four callers for each permit and holds of ten round trips, permits are hardly ever idle.
 func TestPermitsStayInUse(t *testing.T) {
+	slowtest.SkipUnlessEnabledOrRace(t)
 	const permits = 20
 	forEachValue(t, embeddedNodes(3), []int{1, 4}, func(f *client, lockers int) {
 		all := f.newDirectClients(lockers)

@@ -72,6 +72,7 @@ func TestLockFailsFastOnPermanentErrors(t *testing.T) {
 // However short the Wait, a call acquires a free lock and returns ErrHeld for a held one, even if another call of the
 // same Locker is waiting for it. The nodes are 10 ms away.
 func TestShortWaits(t *testing.T) {
+	slowtest.SkipUnlessEnabledOrRace(t)
 	for _, wait := range []time.Duration{0, 1, 15 * ms, 30 * ms, 60 * ms, 90 * ms, 200 * ms} {
 		forEachCase(t, embeddedNodes(3), map[string]acquireFunc{
 			"Lock":        blockingLock,

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/quorumlock/redlock/internal/test/slowtest"
 )
 
 // fairLoad describes calls that come at random, faster than a semaphore can serve them.
@@ -65,6 +67,7 @@ func (w *world) countOvertaken(margin time.Duration) (served, overtaken int) {
 // At most 2 % of the Fair calls for a busy semaphore are overtaken by more than two round trips, and the semaphore
 // serves at least one call in three round trips.
 func TestFairCallsForPermitsKeepTheirOrder(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
 	const calls, roundTrip = 400, 2 * time.Millisecond
 	for _, load := range []fairLoad{
 		{permits: 10, lockers: 4, fairPercent: 100},

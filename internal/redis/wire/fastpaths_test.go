@@ -202,6 +202,7 @@ func sourceWithout(op protocol.Op, code string) string {
 
 // A fast path is only an optimisation. In every server and key state, a script must have the same effects without it.
 func TestFastPaths(t *testing.T) {
+	slowtest.SkipUnlessEnabledOrRace(t)
 	t.Parallel()
 	f := newScriptFixture(t)
 	acquire := func(key, value string, token uint64) *protocol.Request {
