@@ -34,6 +34,7 @@ const planWithQuarantine = "tier nodes\nnodes 1\nclients 2\nnames 1\nttl 2s\nmax
 
 // The application's options must neither fail nor prolong a run, which uses the 2 s TTL of its plan.
 func TestAttackPassesWithApplicationOptions(t *testing.T) {
+	slowtest.SkipUnlessEnabledOrRace(t)
 	for name, opts := range applicationOptions {
 		t.Run(name, func(t *testing.T) {
 			inSimulatedTime(t, func(t *testing.T) {

@@ -66,6 +66,7 @@ func TestConfigBeyondTheLimits(t *testing.T) {
 
 // Load and Recheck must reject oversized files without allocating more than 32 MiB.
 func TestLargeFilesAreRefusedInLittleMemory(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
 	writePaddedFile := func(text string, size int64) string {
 		path := filepath.Join(t.TempDir(), "large")
 		require.NoError(t, os.WriteFile(path, []byte(text), 0o644))
@@ -102,6 +103,7 @@ func TestLargeFilesAreRefusedInLittleMemory(t *testing.T) {
 
 // The size of a pipe is unknown in advance, so the reader itself must enforce the limit.
 func TestLargeStreamIsRefused(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
 	line := `{"kind":"event"}` + strings.Repeat(" ", 1<<20) + "\n"
 	_, _, err := check.Read(&endlessReader{text: emptyHeader, repeated: line}, check.Tally{})
 	if !errors.Is(err, history.ErrTooLarge) {

@@ -29,6 +29,7 @@ func TestMaintenanceInSimulatedTime(t *testing.T) {
 // With these seeds, a quarantine ends while another node is down, so there is no quorum until that node returns. The
 // checkers must allow for this pause.
 func TestMaintenancePlansAllowForACatchUpThatWaits(t *testing.T) {
+	slowtest.SkipUnlessEnabledOrRace(t)
 	for _, seed := range []uint64{146, 237} {
 		assertRunPassed(t, RunInTest(t, Config{Tier: Sim, Seed: seed, Runs: 1, Work: fault.MaintenanceWork, Dir: Dir(t)}))
 	}

@@ -196,6 +196,7 @@ func TestStack(t *testing.T) {
 
 // The plans of these seeds run into documented limitations of the library, which the checkers must not report.
 func TestChecksAllowForDocumentedLimits(t *testing.T) {
+	slowtest.SkipUnlessEnabledOrRace(t)
 	seedsByLimit := map[string]uint64{
 		"a process that resumes a lock cannot release it on nodes that it does not reach": 477,
 		"Fair calls keep no order while their Locker first subscribes":                    1796,

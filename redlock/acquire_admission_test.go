@@ -47,6 +47,7 @@ func TestAdmissionIsFirstInFirstOut(t *testing.T) {
 // While thousands of calls wait for admission, Extend and Unlock are not delayed, non-blocking acquisitions take at
 // most one extra round trip, and blocking calls keep their deadlines.
 func TestAdmissionBacklogDoesNotDelayOtherCalls(t *testing.T) {
+	slowtest.SkipUnlessEnabledOrRace(t)
 	modelNodes(3, withoutObserver).run(t, func(c *client) {
 		const trip = 100 * ms
 		held := c.mustLock(c.Lock(background, "held"))

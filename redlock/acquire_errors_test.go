@@ -129,6 +129,7 @@ func (f *fleet) setKey(key, value string, ttl time.Duration, indexes ...int) {
 }
 
 func TestDataKeyIsExplainedAndLoggedOnce(t *testing.T) {
+	slowtest.SkipUnlessEnabledOrRace(t)
 	forEachCase(t, embeddedNodes(3), callsForLocks, func(fleet *client, call namedCall) {
 		c, closeAndReadLog := fleet.newLoggingClient()
 		c.setKey("app:stock", "secret", 0)
@@ -200,6 +201,7 @@ func TestWaiterLogsThatTheHolderHasOverwrittenItsLock(t *testing.T) {
 
 // A set makes no attempts while it waits, so its last attempt may name a lock that has long been free.
 func TestErrorOfWaitingSetNamesTheLockThatStillBlocksIt(t *testing.T) {
+	slowtest.SkipUnlessEnabledOrRace(t)
 	forEachValue(t, embeddedNodes(3), []time.Duration{2 * sec, time.Minute}, func(fleet *client, wait time.Duration) {
 		c := fleet.newDirectClient()
 		c.setKey("stock", "100", 0)

@@ -64,6 +64,7 @@ func countRuns(hosts []*client, try jobFunc, opts ...redlock.LockOption) int32 {
 // New nodes do not vote for about defaultTTL (their quarantine). Four hosts wait concurrently; one must get the lock,
 // and the others ErrHeld.
 func TestOneHostRunsAJobAfterAQuarantine(t *testing.T) {
+	slowtest.SkipUnlessEnabledOrRace(t)
 	for _, n := range []int{1, 3} {
 		forEachCase(t, freshNodes(n), exclusiveJobs, func(c *client, try jobFunc) {
 			hosts := []*client{

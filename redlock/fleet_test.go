@@ -35,6 +35,7 @@ func TestReady(t *testing.T) {
 
 // An idle Locker watches new nodes, and that time counts toward their first quarantine (the head start).
 func TestTheQuarantineOfNewNodesBeginsWithAnOpenLocker(t *testing.T) {
+	slowtest.SkipUnlessEnabledOrRace(t)
 	t.Parallel()
 	for _, n := range []int{1, 3} {
 		forEachCase(t, freshNodes(n), exclusiveJobs, func(c *client, try jobFunc) {

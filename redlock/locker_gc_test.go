@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/groups"
+	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/multilock"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
@@ -243,6 +244,7 @@ var callsByMethod = map[string]func(locker *redlock.Locker) error{
 // The garbage collector may free a receiver while its method runs. The Locker's anchor, the object whose collection
 // closes a dropped Locker, must stay reachable until each call returns.
 func TestCallKeepsItsLockerOpen(t *testing.T) {
+	slowtest.SkipUnlessEnabledOrRace(t)
 	for _, receiver := range []reflect.Type{reflect.TypeFor[*redlock.Locker](), reflect.TypeFor[*redlock.Semaphore]()} {
 		for method := range receiver.Methods() {
 			name := receiver.Elem().Name() + "." + method.Name

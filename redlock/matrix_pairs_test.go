@@ -56,6 +56,7 @@ func TestConcurrentCallPairs(t *testing.T) {
 // An application may keep only the Done channel of a lock's context. The lock must still be renewed after garbage
 // collection.
 func TestDoneChannelKeepsEveryKindOfLockAlive(t *testing.T) {
+	slowtest.SkipUnlessEnabledOrRace(t)
 	for _, kind := range handleKinds {
 		for _, f := range (pairCase{handleKind: kind}).withFixture(t, func(fx *pairFixture) {
 			done := func() <-chan struct{} { return fx.mustAcquireSubject().Context().Done() }()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 	"github.com/quorumlock/redlock/redlock"
@@ -77,6 +78,7 @@ func (c *client) newJitteryClients(size int) (clients []*client) {
 
 // TryLock calls of different Lockers may pick the same slot. The call that loses the round must find another slot.
 func TestConcurrentCallsAllSucceedWithEnoughPermits(t *testing.T) {
+	slowtest.SkipUnlessEnabledOrRace(t)
 	type testCase struct{ nodes, tries, permitsOfEach, permits int }
 	cases := map[string]testCase{
 		"single permits on one node":    {1, 60, 1, 60},

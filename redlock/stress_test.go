@@ -188,6 +188,7 @@ func TestNeverTwoHolders(t *testing.T) {
 // Six clients compete for permits under packet loss, partitions, clock drift and data loss. There must never be more
 // holders than permits.
 func TestNeverMoreThanPermits(t *testing.T) {
+	slowtest.SkipUnlessEnabledOrRace(t)
 	t.Parallel()
 	var full uint64
 	for seed := range stressSeedCount() {

@@ -155,6 +155,7 @@ func TestConcurrentReaders(t *testing.T) {
 
 // Readers that come repeatedly, each for 150 ms, do not starve a writer.
 func TestWriterIsNotStarved(t *testing.T) {
+	slowtest.SkipUnlessEnabledOrRace(t)
 	embeddedNodes(3).run(t, func(w *client) {
 		ctx, stop := context.WithCancel(background)
 		var readers sync.WaitGroup

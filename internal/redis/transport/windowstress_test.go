@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/test/require"
+	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -42,6 +43,7 @@ type windowStress struct {
 // request must get exactly one reply, a release must be answered after its acquire, held locks must keep their keys,
 // and no key may remain at the end.
 func TestWindowUnderFaults(t *testing.T) {
+	slowtest.SkipUnlessEnabledOrRace(t)
 	t.Parallel()
 	for seed := range *windowSeeds {
 		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {

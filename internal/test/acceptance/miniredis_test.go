@@ -353,6 +353,7 @@ func (h divertingHook) ProcessPipelineHook(redis.ProcessPipelineHook) redis.Proc
 
 // When another server replaces miniredis at the same address, the restart guard applies to it.
 func TestMiniredisLeavesTheGuardOnItsSuccessor(t *testing.T) {
+	slowtest.SkipUnlessEnabledOrRace(t)
 	t.Parallel()
 	for _, route := range []string{"direct", "struct", "hook"} {
 		f := &fixture{T: t}
