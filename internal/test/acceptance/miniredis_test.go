@@ -38,9 +38,6 @@ type miniredisFixture struct {
 // withMiniredisTimeout lets fastForward wait for every server, even on a loaded machine.
 var withMiniredisTimeout = redlock.WithNodeTimeout(2 * time.Second)
 
-// withHangTimeout is for the tests of the default suite, which must pass however slow the machine is.
-var withHangTimeout = []redlock.Option{redlock.WithTTL(time.Minute), redlock.WithNodeTimeout(hangTimeout)}
-
 // startMiniredis uses a reserved port, because any other socket could take an ephemeral port during Restart.
 func startMiniredis(t *testing.T) *miniredis.Miniredis {
 	addr, reservation, err := ports.Reserve()
@@ -332,7 +329,7 @@ func TestMiniredisLeavesTheGuardOnOtherNodes(t *testing.T) {
 	t.Parallel()
 	f := &fixture{T: t}
 	urls := append(redlocktest.New(t, 2).URLs(), "redis://"+miniredis.RunT(t).Addr())
-	locker := f.mustOpen(redlock.Open(urls, withHangTimeout...))
+	locker := f.mustOpen(redlock.Open(urls, redlock.WithTTL(minuteTTL), redlock.WithNodeTimeout(hangTimeout)))
 	f.requireErrorMatches(locker.Bootstrap(f.ctx()), redlock.ErrNoQuorum, "miniredis")
 	f.requireErrorMatches(locker.Ready(f.ctx()), redlock.ErrNoQuorum, node.ErrQuarantine)
 }
@@ -370,7 +367,7 @@ func TestMiniredisLeavesTheGuardOnItsSuccessor(t *testing.T) {
 			client = f.plainClientAt(original.Addr())
 			client.AddHook(hook)
 		}
-		locker := f.mustOpen(redlock.NewUniversal(client, withHangTimeout...))
+		locker := f.mustOpen(redlock.NewUniversal(client))
 		f.mustUnlock(f.mustTryAcquire(locker, "a"))
 
 		addr.Store(new(redlocktest.New(t, 1).Node(0).Addr()))
