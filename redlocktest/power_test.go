@@ -39,7 +39,7 @@ func TestPowerLoss(t *testing.T) {
 			soon admin INFO persistence => …aof_rewrite_in_progress:0…aof_rewrite_scheduled:0…`, 0},
 	} {
 		if name == "running" && !slowtest.Enabled() {
-			continue // It takes longest, and "paused" loses writes too.
+			continue // The run with -race omits the longest case, since "paused" loses writes too.
 		}
 		test := func(fx *fixture) {
 			for attempts, lossy := 0, 0; attempts == 0 || lossy < c.minLossyAttempts; attempts++ {

@@ -27,6 +27,7 @@ func Example() {
 	for _, server := range fleet.Nodes() {
 		masters = append(masters, rueidis.ClientOption{InitAddress: []string{server.Addr()}})
 	}
+	// The node timeout is optional. This long one allows for slow test machines.
 	locker, err := redlockrueidis.New(masters, redlock.WithNodeTimeout(2*time.Second))
 	if err != nil {
 		log.Fatal(err)
@@ -75,6 +76,7 @@ func ExampleFromClients() {
 		defer client.Close()
 		clients = append(clients, client)
 	}
+	// The node timeout is optional. This long one allows for slow test machines.
 	locker, err := redlockrueidis.FromClients(clients, redlock.WithNodeTimeout(2*time.Second))
 	if err != nil {
 		log.Fatal(err)

@@ -29,6 +29,7 @@ func Example() {
 	for _, server := range fleet.Nodes() {
 		masters = append(masters, valkey.ClientOption{InitAddress: []string{server.Addr()}})
 	}
+	// The node timeout is optional. This long one allows for slow test machines.
 	locker, err := redlockvalkey.New(masters, redlock.WithNodeTimeout(2*time.Second))
 	if err != nil {
 		log.Fatal(err)
@@ -77,6 +78,7 @@ func ExampleFromClients() {
 		defer client.Close()
 		clients = append(clients, client)
 	}
+	// The node timeout is optional. This long one allows for slow test machines.
 	locker, err := redlockvalkey.FromClients(clients, redlock.WithNodeTimeout(2*time.Second))
 	if err != nil {
 		log.Fatal(err)

@@ -42,7 +42,8 @@ func TestSchedulingDelayIsNotASuspension(t *testing.T) {
 // Every measurement equals the offset between the kernel's two clocks. The tolerance is the time that the readings
 // took, so a slow machine cannot fail the test.
 func TestSuspendedIsSteady(t *testing.T) {
-	const kernelMonotonic, kernelBoottime = 1, 7 // These are repeated so that a wrong constant is noticed.
+	// The test has its own copy of the kernel's clock IDs, so that it does not share a wrong constant with the package.
+	const kernelMonotonic, kernelBoottime = 1, 7
 	for range 1000 {
 		systemCache.last.Store(nil) // Otherwise only the first call would measure.
 		start := readClock(kernelMonotonic)

@@ -111,7 +111,7 @@ func runSimulated(t *testing.T, fn func(f *nodeFixture), opts ...testnode.Option
 	})
 }
 
-// newRealFixture starts a redis-server process and returns a node for it.
+// newRealFixture starts a redis-server process and returns a node for it. It marks the test as slow.
 func newRealFixture(t *testing.T, opts ...testnode.Option) *nodeFixture {
 	t.Helper()
 	slowtest.SkipUnlessEnabledOrRace(t)

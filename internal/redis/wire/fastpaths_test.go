@@ -190,7 +190,7 @@ func (f scriptFixture) requireSameEffects(key, otherSource string, batch ...*pro
 			}
 		}
 		if req.Op == protocol.OpRelease || !slowtest.Enabled() {
-			return // A release does not depend on the rules, and the short run tries only the default ones.
+			return // A release does not depend on the rules, and the run with -race tries only the default ones.
 		}
 	}
 }

@@ -4,7 +4,7 @@
 //
 // Most tests run on embedded nodes in a testing/synctest bubble, where waiting takes no time and machine load has no
 // effect. Real servers cover the features that embedded nodes lack. With REDLOCK_TEST_LONG=1, the tests that use
-// runOnFiveNodes run on real servers too.
+// runOnFiveNodes run on real servers too. The fixtures mark nearly all tests as slow, so a plain go test skips them.
 //
 // References such as R9 point to docs/internals/rules.md. The tests use these terms from it:
 //   - The epoch is the restart guard's record on a node. Deleting it sends the node into quarantine.

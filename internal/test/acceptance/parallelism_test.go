@@ -27,18 +27,18 @@ var (
 	}
 )
 
-// runSynctest is synctest.Test, once one of the bubbleSlots is free.
+// runSynctest is synctest.Test, once one of the bubbleSlots is free. It marks the test as slow.
 func runSynctest(t *testing.T, f func(*testing.T)) {
-	// The race detector already covers the library's bubbles in package redlock, and the whole stack on real servers
-	// here.
+	// CI need not run these tests with the race detector, which already covers the library's bubbles in package
+	// redlock, and the whole stack on real servers in this package.
 	slowtest.SkipUnlessEnabled(t)
 	bubbleSlots <- struct{}{}
 	defer func() { <-bubbleSlots }()
 	synctest.Test(t, f)
 }
 
-// takeServerSlot waits until the test may start its servers. The test keeps its one slot until it ends, so a call of
-// t.Parallel must come first.
+// takeServerSlot marks the test as slow, and waits until it may start its servers. The test keeps its one slot until it
+// ends, so a call of t.Parallel must come first.
 func takeServerSlot(t *testing.T) {
 	slowtest.SkipUnlessEnabledOrRace(t)
 	if _, hasSlot := testsWithServerSlot.LoadOrStore(t, true); hasSlot {
