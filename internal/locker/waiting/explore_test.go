@@ -136,7 +136,7 @@ func TestRandomWalksUnderOverload(t *testing.T) {
 		seeds = 10_000
 	}
 	for seed := uint64(0); seed < seeds && !t.Failed(); seed++ {
-		checkWalk(t, seed, randomOverloadScript(rand.New(rand.NewPCG(seed, 0))))
+		checkOverloadWalk(t, seed)
 	}
 }
 
@@ -146,6 +146,17 @@ func TestOfferToAnEarlierValueCausesFewPolls(t *testing.T) { checkRandomWalk(t, 
 
 // In this walk two permits are handed off concurrently, and the later call is notified first.
 func TestPermitsThatAreHandedOverTogetherMayArriveInAnyOrder(t *testing.T) { checkRandomWalk(t, 38519) }
+
+// In this walk a call is demoted while a lock is handed to it. The next call of its Locker is Fair, and must leave the
+// lock to an earlier waiter of another Locker.
+func TestFairCallDoesNotOvertakeWithTheHandoffOfADemotedCall(t *testing.T) {
+	checkOverloadWalk(t, 1530)
+}
+
+// checkOverloadWalk is like checkRandomWalk, with a script in which many calls miss their deadlines.
+func checkOverloadWalk(t *testing.T, seed uint64) {
+	checkWalk(t, seed, randomOverloadScript(rand.New(rand.NewPCG(seed, 0))))
+}
 
 // checkRandomWalk generates a script and its deviations from seed, and fails the test if the run violates a property.
 func checkRandomWalk(t *testing.T, seed uint64) {

@@ -111,15 +111,17 @@ func (a *agent) readMissingRivalsFromViews(grant *trackedGrant) {
 func (a *agent) countNodesWithEarlierRival(grant *trackedGrant, entry *queueEntry) int {
 	// Round trips are added because an entry can stay on the nodes for a few of them after its handoff.
 	bound := maxOvertakingTime + 8*a.roundTrip
-	// The key was meant for an earlier call if that call has left, or has lost its place under overload.
-	wasMeantForEarlierCall := !grant.addressee.inLocalQueue() || grant.addressee.arrivedBefore(entry)
+	// The key was meant for an earlier call if that call has left, or has lost its place under overload. A demoted call
+	// counts as a late arrival, but the key may have been meant for its former place.
+	addressee := grant.addressee
+	wasMeantForEarlierCall := !addressee.inLocalQueue() || addressee.call.isDemoted || addressee.arrivedBefore(entry)
 	// A permit reaches a Fair call only if it was meant for another call, or comes from an older client.
 	if entry.call.isFairForPermit() || entry.call.Fair && wasMeantForEarlierCall {
 		bound = 0
 	}
 	a.machine.updateTicket(entry.call)
 	ticket := entry.call.ticket
-	if entry == grant.addressee && entry.call.isDemoted && ticket > 0 {
+	if entry == addressee && entry.call.isDemoted && ticket > 0 {
 		// The key was meant for the place that the call had before its demotion.
 		ticket -= uint64(entry.call.timeLimit().Microseconds())
 	}
