@@ -91,6 +91,13 @@ func (ch *checker) mayBeDemoted(c *caller) bool {
 	return ch.missedDeadline && c.DeadlineCoversWork && !c.Fair && isInSecondHalf
 }
 
+// mayHaveLostItsPlace reports whether later calls may go ahead of the call, because it is within three round trips of
+// its deadline (R13).
+func (ch *checker) mayHaveLostItsPlace(c *caller) bool {
+	const slowRoundTrip = 4500 * time.Microsecond // This allows for a request or a reply that is overtaken.
+	return !c.Deadline.IsZero() && c.Deadline.Sub(ch.w.now) <= roundTripsToAcquire*slowRoundTrip
+}
+
 func (ch *checker) recordExternalState(d time.Duration) {
 	if leaves := ch.w.now.Add(d); leaves.After(ch.externalStateExpiry) {
 		ch.externalStateExpiry = leaves
@@ -271,7 +278,7 @@ func (ch *checker) checkAcquisition(c *caller) {
 		}
 	}
 	for _, earlier := range c.record.behind {
-		if ch.mayBeDemoted(earlier) {
+		if ch.mayBeDemoted(earlier) || ch.mayHaveLostItsPlace(earlier) {
 			continue
 		}
 		if earlier.waits() && !earlier.record.woken && !ch.isBeingHandedAPermit(earlier) && ch.severity <= severityReorder {
