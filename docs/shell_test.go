@@ -14,7 +14,7 @@ import (
 )
 
 // externalCommands are the third-party commands that the documentation may use.
-var externalCommands = []string{"export", "go", "redis-server", "redis-cli", "docker", "kubectl", "openssl"}
+var externalCommands = []string{"export", "git", "go", "redis-server", "redis-cli", "docker", "kubectl", "openssl"}
 
 // Every shell code block parses, and uses only existing commands and redlock flags. The test runs nothing from the
 // blocks except redlock with --help.
