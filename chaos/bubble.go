@@ -138,14 +138,20 @@ func (b *bubbleProcess) runPlan(ctx context.Context, _ *testing.T, p fault.Plan)
 		}
 		_ = c.Process.Kill()
 	})
-	stop := context.AfterFunc(ctx, func() { killTimer.Reset(interruptGrace) })
+	timerWasReset := make(chan struct{})
+	cancelReset := context.AfterFunc(ctx, func() {
+		killTimer.Reset(interruptGrace)
+		close(timerWasReset)
+	})
 	var reply planReply
 	err := c.Encode(planRequest{b.tier, p})
 	if err == nil {
 		defer context.AfterFunc(ctx, func() { _ = c.Input.Close() })()
 		err = c.Decode(&reply)
 	}
-	stop()
+	if !cancelReset() {
+		<-timerWasReset // A late reset would restart the stopped timer, and kill a child that has finished its plan.
+	}
 	inTime := killTimer.Stop()
 	if err == nil {
 		if reply.ErrorText != "" {

@@ -89,11 +89,16 @@ func TestCrash(t *testing.T) {
 		defer stop()
 		marker := filepath.Join(t.TempDir(), "hanging")
 		t.Setenv(hangMarkerEnv, marker)
-		go func() {
-			waitForFile(ctx, marker)
-			stop()
-		}()
-		found, err := Run(ctx, Config{Tier: Tier(crashText), Seed: 1, Runs: runs, Dir: t.TempDir()})
+		// The other plans must finish before the interruption, since a busy machine could exceed their grace period.
+		interruptLastPlan := func(found *Found) {
+			if found.Runs == runs-1 {
+				go func() {
+					waitForFile(ctx, marker)
+					stop()
+				}()
+			}
+		}
+		found, err := Run(ctx, Config{Tier: Tier(crashText), Seed: 1, Runs: runs, Dir: t.TempDir(), Progress: interruptLastPlan})
 		var r report.Report
 		found.Report(&r)
 		c := found.Checks["process"]
