@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/prometheus/client_golang v1.25.0
-	github.com/quorumlock/redlock v0.0.0-20270103133054-7f5038a75788
+	github.com/quorumlock/redlock v0.0.0-20270103150455-cb21689aed31
 )
 
 require (

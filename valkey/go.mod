@@ -3,7 +3,7 @@ module github.com/quorumlock/redlock/valkey
 go 1.26.0
 
 require (
-	github.com/quorumlock/redlock v0.0.0-20270103133054-7f5038a75788
+	github.com/quorumlock/redlock v0.0.0-20270103150455-cb21689aed31
 	github.com/valkey-io/valkey-go v1.0.80
 )
 
