@@ -92,10 +92,15 @@ func (ch *checker) mayBeDemoted(c *caller) bool {
 }
 
 // mayHaveLostItsPlace reports whether later calls may go ahead of the call, because it is within three round trips of
-// its deadline (R13).
+// its deadline, and in the second half of its wait (R13). The rule also requires an overload, which TestScenarios checks.
 func (ch *checker) mayHaveLostItsPlace(c *caller) bool {
-	const slowRoundTrip = 4500 * time.Microsecond // This allows for a request or a reply that is overtaken.
-	return !c.Deadline.IsZero() && c.Deadline.Sub(ch.w.now) <= roundTripsToAcquire*slowRoundTrip
+	const slowRoundTrip = 4500 * time.Microsecond // A round trip takes 2 ms, and reordering can add 2.5 ms.
+	if c.Deadline.IsZero() {
+		return false
+	}
+	waited := ch.w.now.Sub(c.StartedAt)
+	remaining := c.Deadline.Sub(ch.w.now)
+	return remaining <= min(3*slowRoundTrip, waited)
 }
 
 func (ch *checker) recordExternalState(d time.Duration) {
