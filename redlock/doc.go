@@ -99,7 +99,7 @@
 // If calls for a lock miss their context deadlines, the oldest waiters would have no time left for their work. Waiters
 // that have used half of the time until their deadline therefore move to the back of the queue. This helps if the work
 // takes at most about a third of the timeout. Unless the overload continues, arrival order returns after ten times that
-// timeout. Calls keep their places if they use Fair, or if their Wait limit comes first. If requests are cancelled
+// timeout. Calls are not moved back if they use Fair, or if their Wait limit comes first. If requests are cancelled
 // without a deadline, set Wait to about half the typical client timeout.
 //
 // A deadline also counts as missed if it ends the work under the lock. Only Do detects this reliably, so prefer it and

@@ -97,7 +97,8 @@ func Reentrant() LockOption {
 // while it waits; see package multilock.
 //
 // A waiter that crashes or is partitioned from the nodes loses its place in the queue after 30% of the TTL or 3 s,
-// whichever is shorter.
+// whichever is shorter. In a long or overloaded queue, a waiter can also lose its place a few round trips before it is
+// expected to give up, because it would be unlikely to acquire the lock in time.
 func Fair() LockOption {
 	return func(c *lockConfig) { c.Fair = true }
 }
