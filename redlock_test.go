@@ -287,16 +287,18 @@ func TestWaitersAreServedInOrder(t *testing.T) {
 	lock, err := open().Lock(ctx, "report")
 	require.NoError(t, err)
 	got := make(chan int, 3)
+	var waiters sync.WaitGroup
+	t.Cleanup(waiters.Wait)
 	for i := range 3 {
 		locker := open()
-		go func() {
+		waiters.Go(func() {
 			lock, err := locker.Lock(ctx, "report", redlock.Fair())
 			if err != nil {
 				t.Error(err)
 			}
 			got <- i
 			_ = lock.Unlock(ctx)
-		}()
+		})
 		waitForQueuedWaiters(t, fleet, "report", i+1)
 	}
 	require.NoError(t, lock.Unlock(ctx))

@@ -12,6 +12,7 @@ import (
 // A plan that finishes just as the run is cancelled must not leave a goroutine that restarts the kill timer. Such a
 // goroutine would read interruptGrace, so the race detector would report the assignment that follows the plan.
 func TestInterruptedPlanFinishesWithinGracePeriod(t *testing.T) {
+	t.Setenv("GORACE", "atexit_sleep_ms=0") // By default each child sleeps for a second before it exits.
 	original := interruptGrace
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
