@@ -10,6 +10,7 @@ package engine
 
 import (
 	"io"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorumlock/redlock/internal/locker/acquire"
@@ -37,6 +38,9 @@ type Engine struct {
 
 	// parts holds all components of the Locker. Its type is Acquirer, because taking locks needs every one of them.
 	parts acquire.Acquirer
+	// isAssembled is set once parts is complete and NodeAdded has been emitted. The nodes are created before that, and
+	// must not call back earlier, however long the constructor takes.
+	isAssembled atomic.Bool
 
 	// makeUnreleasedError is Config.NewUnreleasedError.
 	makeUnreleasedError func(names []string, err error) error
@@ -157,8 +161,9 @@ func (e *Engine) nodeOptions(i, nodeCount int, peers *node.Peers) node.Options {
 		ReleasedLate:     func(value string) { e.parts.Claims.RecordLateRelease(i, value) },
 		ReleaseAbandoned: func(release node.Request, err error) { e.onReleaseAbandoned(i, release, err) },
 	}
-	onMiniredis := opaque.Pointer(&options)
-	*onMiniredis = e.warnOfMiniredis
+	hidden := opaque.Pointer(&options)
+	hidden.OnMiniredis = e.warnOfMiniredis
+	hidden.IsOwnerReady = e.isAssembled.Load
 	return options
 }
 
@@ -196,6 +201,7 @@ func (e *Engine) createComponents(admissionTimeout time.Duration, suspensions bo
 	for _, n := range group.Nodes {
 		e.emitNodeEvent(event.NodeAdded, n.Addr(), nil)
 	}
+	e.isAssembled.Store(true)
 }
 
 // suspensionSource returns the function that tells how long this machine has been suspended. The answer comes

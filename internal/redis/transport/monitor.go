@@ -13,6 +13,9 @@ func (n *Node) checkServerPeriodically() {
 		return
 	}
 	n.monitorTimer.Reset(n.monitorInterval())
+	if n.options.IsOwnerReady != nil && !n.options.IsOwnerReady() {
+		return
+	}
 	if n.breaker.IsOpen() {
 		return // The handshake of each probe makes the same checks.
 	}

@@ -48,6 +48,9 @@ type Options struct {
 	OnReleasedLate func(value string)
 	// OnReleaseAbandoned, if set, is called when a release is given up although the node may have its value.
 	OnReleaseAbandoned func(release protocol.Request, err error)
+	// IsOwnerReady, if set, reports whether the callbacks above may be called yet. Until then the Node skips its periodic
+	// checks, which are the only work that it starts by itself. It is called under the Node's mutex.
+	IsOwnerReady func() bool
 	// Name is the name of the node in errors. The default is the name of the client's Target.
 	Name string
 
