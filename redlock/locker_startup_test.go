@@ -29,7 +29,7 @@ func (c *stallingClient) Target() node.Target {
 	return c.Client.Target()
 }
 
-// mustStartQuarantinedNodes requests a lock, because new nodes report no quarantine before that.
+// mustStartQuarantinedNodes returns nodes that report a quarantine. New nodes do so only after a lock request.
 func mustStartQuarantinedNodes(t *testing.T, count int) *redlocktest.Fleet {
 	nodes := redlocktest.New(t, count, redlocktest.Piped())
 	locker, err := redlock.New(nodes.Clients())

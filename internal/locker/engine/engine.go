@@ -161,9 +161,9 @@ func (e *Engine) nodeOptions(i, nodeCount int, peers *node.Peers) node.Options {
 		ReleasedLate:     func(value string) { e.parts.Claims.RecordLateRelease(i, value) },
 		ReleaseAbandoned: func(release node.Request, err error) { e.onReleaseAbandoned(i, release, err) },
 	}
-	hidden := opaque.Pointer(&options)
-	hidden.OnMiniredis = e.warnOfMiniredis
-	hidden.IsOwnerReady = e.isAssembled.Load
+	lockerOnly := opaque.Pointer(&options)
+	lockerOnly.OnMiniredis = e.warnOfMiniredis
+	lockerOnly.IsOwnerReady = e.isAssembled.Load
 	return options
 }
 

@@ -132,7 +132,6 @@ func TestClosedConnectionsOfThePoolAreSkipped(t *testing.T) {
 	pool := stalePool{stubClient: stubClient{answers: stubConn{"info replication": "role:master\r\n"}}, closedCount: new(int)}
 	n := New(pool, Options{Timeout: realNodeTimeout})
 	defer n.Close()
-	n.monitorTimer.Stop()
 	require.Equal(t, "the first check", n.Check(t.Context()), nil)
 	*pool.closedCount = 2
 	require.Equal(t, "with two closed connections", n.Check(t.Context()), nil)

@@ -201,6 +201,7 @@ func (f *nodeFixture) replaceNode(client redis.UniversalClient, settings string)
 		adapter = directClient{Client: adapter}
 	}
 	f.Node = New(adapter, o)
+	f.Node.startMonitor()
 	f.hasGuard = o.Guard
 	f.t.Cleanup(f.Node.Close)
 	// Stop the periodic check, so that nothing happens between two lines of the test.

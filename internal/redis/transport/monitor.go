@@ -2,6 +2,17 @@ package transport
 
 import "time"
 
+// startMonitor starts the periodic checks. They run on another goroutine, so the Node and its Router must be fully
+// initialized first.
+func (n *Node) startMonitor() {
+	if !n.server.NeedsChecks() {
+		return
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.monitorTimer = time.AfterFunc(n.monitorInterval(), n.checkServerPeriodically)
+}
+
 // checkServerPeriodically checks the server at least once a second, whether the node is idle or busy. If the server has
 // lost data by a restart, flush or eviction, its quarantine thus starts before anybody needs its vote. The check also
 // notices a new MaxTTL or eviction policy. finishBatchLocked acts on the replies.

@@ -48,8 +48,8 @@ type Options struct {
 	OnReleasedLate func(value string)
 	// OnReleaseAbandoned, if set, is called when a release is given up although the node may have its value.
 	OnReleaseAbandoned func(release protocol.Request, err error)
-	// IsOwnerReady, if set, reports whether the callbacks above may be called yet. Until then the Node skips its periodic
-	// checks, which are the only work that it starts by itself. It is called under the Node's mutex.
+	// IsOwnerReady, if set, suspends the periodic checks until it returns true. A Node does no other work before its
+	// first request, and so calls none of the functions above.
 	IsOwnerReady func() bool
 	// Name is the name of the node in errors. The default is the name of the client's Target.
 	Name string
@@ -121,7 +121,8 @@ type Node struct {
 	onWake func()
 }
 
-// New returns a Node that sends its requests through client. It does not connect yet.
+// New returns a Node that sends its requests through client. It does not connect yet, and its periodic checks begin
+// with startMonitor.
 func New(client driver.Client, options Options) *Node {
 	target := client.Target()
 	options.Name = cmp.Or(options.Name, target.Name)
@@ -164,11 +165,6 @@ func New(client driver.Client, options Options) *Node {
 		OnReplicas:        options.OnReplicas,
 		OnMiniredis:       options.OnMiniredis,
 	})
-	if n.server.NeedsChecks() {
-		n.mu.Lock()
-		n.monitorTimer = time.AfterFunc(n.monitorInterval(), n.checkServerPeriodically)
-		n.mu.Unlock()
-	}
 	return n
 }
 

@@ -41,7 +41,7 @@ type Router struct {
 	onWake func()
 }
 
-// NewRouter is [New] for a client that may have shards.
+// NewRouter is [New] for a client that may have shards. It also starts the periodic checks.
 func NewRouter(client driver.Client, options Options) *Router {
 	r := &Router{shards: make(map[string]*shard)}
 	if options.BestEffort {
@@ -51,6 +51,7 @@ func NewRouter(client driver.Client, options Options) *Router {
 	if sharded, ok := client.(driver.Sharded); ok && options.BestEffort {
 		r.shardMap = sharded.NewShardMap()
 	}
+	r.startMonitor()
 	return r
 }
 

@@ -76,6 +76,7 @@ func (r *Router) newShardLocked(client driver.Client, name string) *shard {
 		s.node.facts.AssumeWorked()
 		s.node.facts.AssumeReplied()
 	}
+	s.node.startMonitor()
 	return s
 }
 
