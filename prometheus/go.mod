@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/prometheus/client_golang v1.25.0
-	github.com/quorumlock/redlock v0.0.0-20270103151048-2eb82feeb823
+	github.com/quorumlock/redlock v0.0.0-20270103155008-a3d285429501
 )
 
 require (
