@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/prometheus/client_golang v1.25.0
-	github.com/quorumlock/redlock v0.0.0-20270103155008-a3d285429501
+	github.com/quorumlock/redlock v0.0.0-20270103164639-a8a02a57f9b2
 )
 
 require (
