@@ -49,6 +49,13 @@ func startMiniredis(t *testing.T) *miniredis.Miniredis {
 	return server
 }
 
+// mustRestartMiniredis starts a closed server again. Its port can briefly remain in use, because the child process of a
+// parallel test holds a copy of the listening socket until it calls exec.
+func mustRestartMiniredis(t testing.TB, server *miniredis.Miniredis) {
+	t.Helper()
+	require.EventuallyNoError(t, hangTimeout, server.Restart)
+}
+
 // newMiniredisFixture gives the Lockers one node for each server.
 func newMiniredisFixture(t *testing.T, nodeCount int) *miniredisFixture {
 	takeServerSlot(t)
@@ -241,7 +248,7 @@ var miniredisScenarios = map[string]func(*miniredisFixture){
 		t.waitForPendingRequests()
 		for _, server := range t.servers {
 			server.Close()
-			require.NoError(t, server.Restart())
+			mustRestartMiniredis(t, server)
 		}
 		t.mustAcquire(t.second, "b")
 		t.requireHeld("a")
@@ -316,7 +323,7 @@ func TestMiniredisThatStartsLateIsServedAndLoggedOnce(t *testing.T) {
 			server.Close()
 			var log strings.Builder
 			locker := f.mustOpen(redlock.NewUniversal(client, redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil)))))
-			require.NoError(f, server.Restart())
+			mustRestartMiniredis(f, server)
 			f.mustUnlock(f.mustAcquire(locker, "a"))
 			require.NoError(f, locker.Close())
 			f.assertTrue(strings.Count(log.String(), "miniredis") == 1, "the log is %s", &log)
@@ -399,7 +406,7 @@ func TestMiniredisGetsNoBackgroundCommands(t *testing.T) {
 	f := newMiniredisFixture(t, 1)
 	server := f.servers[0]
 	server.Close()
-	require.NoError(f, server.Restart())
+	mustRestartMiniredis(f, server)
 	server.Server().SetPreHook(func(_ *resp.Peer, _ string, args ...string) bool {
 		if slices.Contains(args, "stats") {
 			t.Error("a new connection has asked for INFO stats")
