@@ -203,7 +203,9 @@ func TestDirectSendsOutlastFaults(t *testing.T) {
 
 		n.Pause()
 		if _, err := locker.TryLock(ctx, "unanswered"); !errors.Is(err, redlock.ErrNoQuorum) {
-			t.Errorf("on an unresponsive node: %v", err)
+			// A reply to PING shows that the pause has failed, rather than the Locker.
+			pingErr := n.Client().Ping(t.timeoutCtx(time.Second)).Err()
+			t.Fatalf("on a paused node, TryLock returned %v and PING returned %v", err, pingErr)
 		}
 		n.Resume()
 		t.mustUnlock(t.mustLock(locker.Lock(t.ctx(), "unanswered")))
