@@ -497,6 +497,8 @@ func countServedUnderOverload(f *client, acquire acquireAnyFunc, limit func() (c
 		time.Sleep(span * 3 / 8)
 		f.assertNoError(first.Unlock(background))
 	})
+	// Without jitter, arrivals, replies and cancellations would coincide, and the scheduler would decide the result.
+	jitter := newLockedRand(1)
 	f.resetStopwatch()
 	for i := 0; f.elapsed() < span; i++ {
 		calls.Go(func() {
@@ -512,7 +514,7 @@ func countServedUnderOverload(f *client, acquire acquireAnyFunc, limit func() (c
 			}
 			f.assertNoError(lock.Unlock(background))
 		})
-		time.Sleep(2 * ms)
+		time.Sleep(2*ms + jitter.upTo(20*time.Microsecond))
 	}
 	calls.Wait()
 	return served.Load()
