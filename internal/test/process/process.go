@@ -118,9 +118,9 @@ func (c *childProcess) hasExited() bool {
 }
 
 // startChild starts cmd from an OS thread that lives as long as the child does. Linux kills the child when the
-// thread that started it ends (see dieWithParent), and the Go runtime may end an unlocked thread at any time.
+// thread that started it ends (see childAttributes), and the Go runtime may end an unlocked thread at any time.
 func startChild(cmd *exec.Cmd) (*childProcess, error) {
-	cmd.SysProcAttr = dieWithParent()
+	cmd.SysProcAttr = childAttributes()
 	started := make(chan error)
 	exited := make(chan struct{})
 	go func() {

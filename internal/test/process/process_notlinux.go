@@ -17,6 +17,6 @@ func startFsyncWatcher(int, string) (*fsyncWatcher, error) {
 func (*fsyncWatcher) close()                              {}
 func (*fsyncWatcher) lengthAfterPowerLoss() (int64, bool) { return 0, false }
 
-// dieWithParent returns nil, because this system cannot kill a child together with its parent. A killed test binary
-// leaves its servers behind.
-func dieWithParent() *syscall.SysProcAttr { return nil }
+// childAttributes returns nil, because this system cannot kill a child together with its parent. A killed test binary
+// leaves its servers behind. They stay in the caller's process group, so that Ctrl-C at least terminates them.
+func childAttributes() *syscall.SysProcAttr { return nil }

@@ -137,7 +137,8 @@ func startWorker(t *testing.T, config workerConfig) *workerProcess {
 	require.NoError(t, err)
 	w := &workerProcess{config: config, process: exec.CommandContext(t.Context(), os.Args[0])}
 	w.process.Env = []string{workerVariable + "=" + string(encoded)}
-	w.process.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	// In its own process group, a suspended worker cannot be resumed by the shell's job control.
+	w.process.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true}
 	w.process.Stderr = os.Stderr
 	w.input, err = w.process.StdinPipe()
 	require.NoError(t, err)
