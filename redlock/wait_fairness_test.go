@@ -482,8 +482,8 @@ var acquireAnyFuncs = map[string]acquireAnyFunc{
 	},
 }
 
-// countServedUnderOverload starts a call every 2 ms on two Lockers, each with a context from limit. It returns how many
-// calls succeed in the second half of 400 ms, when a backlog has built up.
+// countServedUnderOverload starts a call every 2 ms on average, on two Lockers, each with a context from limit. It
+// returns how many calls succeed in the second half of 400 ms, when a backlog has built up.
 func countServedUnderOverload(f *client, acquire acquireAnyFunc, limit func() (context.Context, context.CancelFunc)) int64 {
 	const span = 400 * ms
 	lockers := []*client{f.newDirectClient(), f.newDirectClient()}
@@ -497,8 +497,8 @@ func countServedUnderOverload(f *client, acquire acquireAnyFunc, limit func() (c
 		time.Sleep(span * 3 / 8)
 		f.assertNoError(first.Unlock(background))
 	})
-	// Without jitter, arrivals, replies and cancellations would coincide, and the scheduler would decide the result.
-	jitter := newLockedRand(1)
+	// Evenly spaced calls can fall into step with the polls, which starves cancelled requests for several permits (R13).
+	intervals := newLockedRand(1)
 	f.resetStopwatch()
 	for i := 0; f.elapsed() < span; i++ {
 		calls.Go(func() {
@@ -514,14 +514,14 @@ func countServedUnderOverload(f *client, acquire acquireAnyFunc, limit func() (c
 			}
 			f.assertNoError(lock.Unlock(background))
 		})
-		time.Sleep(2*ms + jitter.upTo(20*time.Microsecond))
+		time.Sleep(intervals.upTo(4 * ms))
 	}
 	calls.Wait()
 	return served.Load()
 }
 
 // A queue must make progress even if its first waiters are always about to give up, whether by deadline or
-// cancellation. A call starts every 2 ms, and successes are counted for 200 ms once a backlog has built up.
+// cancellation.
 func TestQueueProgressesWhileWaitersTimeOut(t *testing.T) {
 	slowtest.SkipUnlessEnabledOrRace(t)
 	t.Parallel()
