@@ -29,7 +29,7 @@ func (c *stallingClient) Target() node.Target {
 	return c.Client.Target()
 }
 
-// mustStartQuarantinedNodes returns nodes that report a quarantine. New nodes do so only after a lock request.
+// mustStartQuarantinedNodes returns nodes that report a quarantine. A new node reports none before a lock request.
 func mustStartQuarantinedNodes(t *testing.T, count int) *redlocktest.Fleet {
 	nodes := redlocktest.New(t, count, redlocktest.Piped())
 	locker, err := redlock.New(nodes.Clients())
@@ -63,7 +63,7 @@ func TestConstructorSurvivesStallBetweenNodes(t *testing.T) {
 	})
 }
 
-// NodeAdded means that a node is up, so it would hide any earlier report of a fault.
+// NodeAdded implies that a node is up, so it must precede any event that reports a fault.
 func TestSlowObserverReceivesNodeAddedFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var mu sync.Mutex

@@ -37,7 +37,8 @@ func Pointer[S, T any, P public[S, T]](p P) *T {
 	return p.contents()
 }
 
-// Value returns the implementation inside p, or the zero T if p is nil. It is for a T that is a pointer itself.
+// Value returns the implementation inside p, or the zero T if p is nil. It copies the T, so use [Pointer] for an
+// implementation that has mutable state and is not a pointer itself.
 func Value[S, T any, P public[S, T]](p P) T {
 	if p == nil {
 		var zero T

@@ -38,8 +38,8 @@ type Engine struct {
 
 	// parts holds all components of the Locker. Its type is Acquirer, because taking locks needs every one of them.
 	parts acquire.Acquirer
-	// isAssembled is set once parts is complete and NodeAdded has been emitted. The nodes are created before that, and
-	// must not call back earlier, however long the constructor takes.
+	// isAssembled is set once parts is complete and NodeAdded has been emitted. The nodes are created first, and skip
+	// their periodic checks until it is set, however long the constructor takes.
 	isAssembled atomic.Bool
 
 	// makeUnreleasedError is Config.NewUnreleasedError.

@@ -48,8 +48,8 @@ type Options struct {
 	OnReleasedLate func(value string)
 	// OnReleaseAbandoned, if set, is called when a release is given up although the node may have its value.
 	OnReleaseAbandoned func(release protocol.Request, err error)
-	// IsOwnerReady, if set, suspends the periodic checks until it returns true. A Node does no other work before its
-	// first request, and so calls none of the functions above.
+	// IsOwnerReady, if set, delays the periodic checks until it returns true. Until then, only a request can trigger a
+	// callback.
 	IsOwnerReady func() bool
 	// Name is the name of the node in errors. The default is the name of the client's Target.
 	Name string
