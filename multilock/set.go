@@ -68,8 +68,8 @@ func Join(members ...Member) *Set {
 // Pass [redlock.Fair] when locking the Set. Otherwise, a request for 6 of 8 permits can starve on a busy semaphore,
 // even if the other jobs take only 1 to 3 s.
 //
-// Limit the wait with [redlock.Wait] or a context deadline, rather than only by cancelling the context. Otherwise, an
-// overloaded queue of requests that arrive at regular intervals can stall although permits are free.
+// If callers give up by cancelling the context, set a shorter limit with [redlock.Wait] or a context deadline.
+// Otherwise, an overloaded queue of requests that arrive at regular intervals can stall although permits are free.
 func Permits(semaphore *redlock.Semaphore, n int) *Set {
 	return &Set{semaphore: semaphore, permitCount: n}
 }

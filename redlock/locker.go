@@ -156,8 +156,8 @@ func NewClients(clients []node.Client, opts ...Option) (*Locker, error) {
 }
 
 // nodeMaker is a Client that makes its own node, and may wrap that node. The simulation in the chaos tests uses
-// such a wrapper to put simultaneous events in order. NewNode must pass on the options that it receives, because their
-// hidden fields keep the node from calling an incomplete Locker.
+// such a wrapper to put simultaneous events in order. NewNode must pass on the options that it receives, because an
+// unexported field delays the node's periodic checks until the Locker is complete.
 type nodeMaker interface {
 	NewNode(node.Options) (owned *node.Redis, used node.Node)
 }

@@ -497,7 +497,8 @@ func countServedUnderOverload(f *client, acquire acquireAnyFunc, limit func() (c
 		time.Sleep(span * 3 / 8)
 		f.assertNoError(first.Unlock(background))
 	})
-	// Evenly spaced calls can fall into step with the polls, which starves cancelled requests for several permits (R13).
+	// Evenly spaced calls can keep step with the polls. That can starve requests for several permits that are limited
+	// only by cancellation (R13).
 	intervals := newLockedRand(1)
 	f.resetStopwatch()
 	for i := 0; f.elapsed() < span; i++ {

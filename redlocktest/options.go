@@ -74,6 +74,9 @@ func newConfig(nodeCount int, opts []Option) *config {
 // redis-server on PATH (see [RequireServer]); otherwise Start returns an error. On Linux, the servers are terminated
 // when the parent process exits for any reason. If the parent process is killed, their data directories (redlocktest-*)
 // are left in the system's temporary directory.
+//
+// If redis-server is a wrapper script, it must start the server with exec. Otherwise Start fails and leaves servers
+// running.
 func Processes() Option { return func(c *config) { c.processes = true } }
 
 // Piped creates embedded nodes that do not use sockets. Clients returned by Fleet.Clients and Node.Client connect

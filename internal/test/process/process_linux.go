@@ -8,8 +8,8 @@ func childAttributes() *syscall.SysProcAttr {
 		// The kernel kills the server when the thread that started it ends (see startChild), so a killed test binary
 		// leaves no server behind.
 		Pdeathsig: syscall.SIGKILL,
-		// A SIGCONT to the caller's process group would otherwise resume a paused server. The shell sends that signal
-		// for "fg", and the kernel sends it if the shell of a background job exits while a member is stopped.
+		// The server gets its own process group, because a SIGCONT to the caller's group would end a pause. The shell
+		// sends that signal for "fg", and the kernel sends it when a group with a stopped process is orphaned.
 		Setpgid: true,
 	}
 }

@@ -18,5 +18,6 @@ func (*fsyncWatcher) close()                              {}
 func (*fsyncWatcher) lengthAfterPowerLoss() (int64, bool) { return 0, false }
 
 // childAttributes returns nil, because this system cannot kill a child together with its parent. A killed test binary
-// leaves its servers behind. They stay in the caller's process group, so that Ctrl-C at least terminates them.
+// leaves its servers behind. They therefore stay in the caller's process group, where Ctrl-C terminates them, although
+// the shell's "fg" can then resume a paused server.
 func childAttributes() *syscall.SysProcAttr { return nil }
