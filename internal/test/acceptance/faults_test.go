@@ -42,6 +42,8 @@ func TestHungNodes(t *testing.T) {
 			t.runHungNodesScenario(t.lockerFromClients(t.clientsWith(ignoreDeadlines), minuteTTL, withShortNodeTimeout))
 		})
 	})
+	// Open needs real sockets, so this case checks only the results and the cleanup. The other cases check the time
+	// limits in a bubble, and the tests of package address check the timeouts that Open sets.
 	t.Run("clients of Open", func(t *testing.T) {
 		runOnServers(t, 5, func(t *fixture) {
 			t.runHungNodesScenario(t.lockerFromURLs(t.URLs(), minuteTTL, withShortNodeTimeout))
