@@ -1,7 +1,7 @@
 package compatibility_test
 
-// A lock that is released before its MinHold has passed leaves a placeholder value. This tree adds a long-lived
-// placeholder to a list that no release reads. 28a1098c lists its own as a long lock, and earlier releases list none.
+// A lock that is released before its MinHold has passed leaves a placeholder value. Since 4208a7e5, a long-lived
+// placeholder has a list of its own. 28a1098c lists it as a long lock, and earlier releases do not list it.
 
 import (
 	"testing"
@@ -40,7 +40,11 @@ func testReleaseIsNotBlockedByMinHold(t *testing.T, f fixture) {
 
 func testStoredMinHold(t *testing.T, f fixture) {
 	old := f.startOldHolder(t, exclusive)
-	f.leaveOneDayMinHold(t, old, keyspace.LongLocks)
+	list := keyspace.LongLocks
+	if f.release.Includes("4208a7e5") {
+		list = keyspace.Placeholders
+	}
+	f.leaveOneDayMinHold(t, old, list)
 	old.kill()
 	current := thisTree.start(t, Settings{URLs: f.urls})
 	for _, server := range f.servers[:2] {

@@ -22,7 +22,7 @@ type Release string
 
 // Releases returns all releases, the oldest first.
 func Releases() []Release {
-	return []Release{"4403c7a", "965958b", "cf9e098", "85c2d61", "3376dd3c", "348839bf", "28a1098c"}
+	return []Release{"4403c7a", "965958b", "cf9e098", "85c2d61", "3376dd3c", "348839bf", "28a1098c", "4208a7e5"}
 }
 
 // Previous returns the latest release.
