@@ -19,9 +19,9 @@ type call struct {
 	served time.Duration
 	// blocksUntil is when the call stopped blocking other calls.
 	blocksUntil time.Duration
-	// demotableFrom is the time from which the waiter may be behind all others under overload. It equals served if the
-	// waiter keeps its place.
-	demotableFrom time.Duration
+	// demotable contains the times at which a missed deadline may move the waiter behind all others. If the waiter keeps
+	// its place, the interval is empty and starts at served.
+	demotable interval
 	// mayLapseEarly is true if the waiter gave up, and its queue entry may have expired a few round trips before that.
 	mayLapseEarly bool
 }
@@ -176,10 +176,10 @@ func (bc *boundsChecker) checkCall(c *call) (ok bool) {
 		return !bc.findSpuriousFailure(c)
 	}
 	for _, s := range endingAfter(bc.applies(c.Client), c.Call) {
-		if s.from >= c.demotableFrom || !bc.steps.spend(1) {
+		if s.from >= c.demotable.from || !bc.steps.spend(1) {
 			break
 		}
-		wait := interval{max(s.from, c.Call), min(s.to, c.demotableFrom)}
+		wait := interval{max(s.from, c.Call), min(s.to, c.demotable.from)}
 		if c.Set > 0 && bc.findStarvedSet(c, wait) {
 			return false
 		}

@@ -118,8 +118,10 @@ func splits(calls []*call, rejoins []interval, b bounds) []interval {
 			// The key may still be passed on after the release has returned.
 			moves = append(moves, interval{c.served - b.leavesQueuesWithin(c), c.served + b.round})
 		}
-		// A waiter that is demoted leaves the queues and enters them again.
-		moves = append(moves, interval{c.demotableFrom, c.served})
+		if c.demotable.from < c.demotable.to {
+			// A waiter that is demoted leaves the queues and enters them again.
+			moves = append(moves, interval{c.demotable.from, min(c.demotable.to+b.enqueue, c.served)})
+		}
 		if c.Mode == history.Permit {
 			forPermits = append(forPermits, release, interval{c.Call, min(c.Call+b.round, c.served)})
 		}

@@ -173,6 +173,32 @@ var waitingSchedules = schedules{
 		a.MustLock(plain)
 		b.WithTimeout(2*ttl + nodeTimeout).LockInBackground(plain)
 	},
+	// Client b misses its deadline, which demotes c. The lock is then free, and c is its only waiter.
+	"demoted calls never served": func(f *fixture) {
+		f.subscribes, f.checks.Progress = true, true
+		a, b, c := f.newThreeClients()
+		first := a.MustLock(plain)
+		waitForMiss := b.WithTimeout(4 * ttl).LockInBackground(plain)
+		time.Sleep(3 * ttl)
+		c.WithTimeout(4 * ttl).LockInBackground(plain)
+		waitForMiss()
+		time.Sleep(nodeTimeout)
+		first.Unlock()
+	},
+	// Client b misses a deadline, but has a Fair call that keeps polling. Client c arrives later, and must stay ahead of d.
+	"demotion after the miss": func(f *fixture) {
+		f.subscribes, f.checks.Progress = true, true
+		a, b, c := f.newThreeClients()
+		d := f.newClient()
+		first := a.MustLock(plain)
+		waitForTimeout := f.NewActor(b.Locker).WithTimeout(6 * ttl).LockInBackground(fair)
+		b.WithTimeout(4 * ttl).RequireLockFails(plain)
+		time.Sleep(ttl)
+		f.Go(func() { c.WithTimeout(4 * ttl).MustLock(plain).Unlock() })
+		waitForTimeout()
+		f.Go(func() { d.WithTimeout(4 * ttl).MustLock(plain).Unlock() })
+		first.Unlock()
+	},
 	// A waiter must not poll so often that it exceeds the limit on server load.
 	"fast looks": func(f *fixture) {
 		f.subscribes = true
