@@ -12,8 +12,8 @@ import (
 
 // Broadcast is one request to all nodes, together with their replies.
 //
-// The methods TrackCompletion, TrackMajorityVoted, HoldAdmission, DropPlainGrants, ExcuseDataLoss, IgnoreDataLoss,
-// LimitPatience, WaitForMajority and SenderWillWait configure the broadcast. They must be called before it is sent.
+// The methods TrackCompletion, HoldAdmission, DropPlainGrants, ExcuseDataLoss, IgnoreDataLoss, LimitPatience,
+// WaitForMajority and SenderWillWait configure the broadcast. They must be called before it is sent.
 type Broadcast struct {
 	// Request is what each node gets. It must not change once it is sent, because the nodes share it.
 	Request node.Request
@@ -26,10 +26,9 @@ type Broadcast struct {
 
 	group *Group
 
-	// decided, majorityVoted and complete are the channels that the methods of the same names return.
-	decided       chan struct{}
-	majorityVoted chan struct{}
-	complete      chan struct{}
+	// decided and complete are the channels that the methods of the same names return.
+	decided  chan struct{}
+	complete chan struct{}
 
 	// countsAgainstAdmissionLimit is true if the broadcast counts against the limit on broadcasts in flight until it is
 	// decided. dropsPlainGrants is set by DropPlainGrants.
@@ -54,6 +53,9 @@ type Broadcast struct {
 
 	// lacksVotes is true until needsMoreVotesLocked first returns false.
 	lacksVotes bool
+
+	// majorityVoted is nil until MajorityVoted is called, because few senders need it.
+	majorityVoted chan struct{}
 
 	// replies has the reply of each node. It is nil until the first reply that has to be kept.
 	replies []node.Reply
@@ -106,9 +108,6 @@ func (g *Group) NewGather(req node.Request) *Broadcast {
 // TrackCompletion makes the broadcast close the given channel when every node has replied.
 func (b *Broadcast) TrackCompletion(complete chan struct{}) { b.complete = complete }
 
-// TrackMajorityVoted creates the channel that MajorityVoted returns.
-func (b *Broadcast) TrackMajorityVoted() { b.majorityVoted = make(chan struct{}) }
-
 // HoldAdmission records that the broadcast counts against the limit on broadcasts in flight. The broadcast frees
 // its share of that limit when it is decided.
 func (b *Broadcast) HoldAdmission() { b.countsAgainstAdmissionLimit = true }
@@ -147,9 +146,19 @@ func (b *Broadcast) SenderWillWait() {
 // Decided returns a channel that is closed when the outcome is known.
 func (b *Broadcast) Decided() <-chan struct{} { return b.decided }
 
-// MajorityVoted returns a channel that is closed when a majority of the nodes has granted or refused, or
-// when the outcome is known. It needs TrackMajorityVoted.
-func (b *Broadcast) MajorityVoted() <-chan struct{} { return b.majorityVoted }
+// MajorityVoted returns a channel that is closed when a majority of the nodes has granted or refused, or when the
+// remaining votes no longer matter.
+func (b *Broadcast) MajorityVoted() <-chan struct{} {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.majorityVoted == nil {
+		b.majorityVoted = make(chan struct{})
+		if !b.lacksVotes {
+			close(b.majorityVoted)
+		}
+	}
+	return b.majorityVoted
+}
 
 // Complete returns a channel that is closed when every node has replied. It needs TrackCompletion.
 func (b *Broadcast) Complete() <-chan struct{} { return b.complete }

@@ -26,10 +26,10 @@ func TestBroadcastSignals(t *testing.T) {
 		"all nodes":                  {replies{granted, refused, granted}, true, true, true},
 	} {
 		b := newBroadcast(node.Acquire, len(row.replies))
-		b.TrackMajorityVoted()
+		requestedEarly := b.MajorityVoted()
 		b.TrackCompletion(make(chan struct{}))
 		recordReplies(b, row.replies)
-		require.Equal(t, title+": MajorityVoted", isClosed(b.MajorityVoted()), row.majorityVoted)
+		require.Equal(t, title+": MajorityVoted", isClosed(requestedEarly), row.majorityVoted)
 		require.Equal(t, title+": the requests wait out a stall", protocol.PatienceOf(&b.Request).Lasts(), !row.majorityVoted)
 		require.Equal(t, title+": Decided", isClosed(b.Decided()), row.decided)
 		require.Equal(t, title+": the nodes may drop the request", isClosed(b.Request.Decided), row.decided)

@@ -1,0 +1,48 @@
+package redlock_test
+
+import (
+	"fmt"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/test/require"
+	"github.com/quorumlock/redlock/redlocktest"
+)
+
+// Half of the nodes stall, while a new competitor wins the other half in every round. Each round of the TryLock is
+// therefore lost without a majority of votes. The competitors give up just before the stall ends.
+func TestContendedTryLockWaitsOutAStallOfHalfTheNodes(t *testing.T) {
+	for _, nodeCount := range []int{2, 4} {
+		for _, stall := range []time.Duration{600 * ms, 2900 * ms} {
+			t.Run(fmt.Sprint(nodeCount, " nodes, ", stall), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					fleet := redlocktest.New(t, nodeCount, redlocktest.Piped())
+					locker := fleet.Locker(t)
+					require.NoError(t, errOf(locker.TryLock(t.Context(), "connect")))
+					contended := fleet.Nodes()[:nodeCount/2]
+					for _, stalled := range fleet.Nodes()[nodeCount/2:] {
+						stalled.Pause()
+						time.AfterFunc(stall, stalled.Resume)
+					}
+					var competitors sync.WaitGroup
+					defer competitors.Wait()
+					for _, n := range contended {
+						competitors.Go(func() { occupyWithNewValues(t, n, "job", stall-50*ms) })
+					}
+					time.Sleep(ms)
+					require.NoError(t, errOf(locker.TryLock(t.Context(), "job")))
+				})
+			})
+		}
+	}
+}
+
+// occupyWithNewValues imitates the rounds of competing clients on one node, for the given time.
+func occupyWithNewValues(t *testing.T, n *redlocktest.Node, key string, duration time.Duration) {
+	for end := time.Now().Add(duration); time.Now().Before(end); time.Sleep(10 * ms) {
+		n.Client().Set(t.Context(), key, fmt.Sprint("competitor-", time.Until(end)), 10*sec)
+	}
+	n.Client().Del(t.Context(), key)
+}
