@@ -29,6 +29,7 @@ var checks = []check{
 	{"all nodes restart during a MinHold of this tree", "", []topology{threeMasters, namespace}, testRollingRestartDuringMinHold},
 	{"is not blocked by a MinHold of this tree", "", []topology{threeMasters}, testReleaseIsNotBlockedByMinHold},
 	{"this tree copies its MinHold", "28a1098c", []topology{threeMasters}, testStoredMinHold},
+	{"notices of missed deadlines are not misread", "4208a7e5", []topology{threeMasters}, testNoticesOfMissedDeadlines},
 	{"respects a token floor that this tree has kept", "", persistentTopologies, testReleaseRespectsKeptFloor},
 	{"this tree respects its tombstones", "3376dd3c", []topology{threeMasters, namespace}, testStoredTombstones},
 	{"this tree expects the replicas that it has counted", "3376dd3c", []topology{sentinel}, testStoredReplicaCount},
