@@ -1,11 +1,12 @@
 -- Execute one command for a leader, unless a later leader has used the same KEYS[1].
 -- KEYS[1]  the largest token so far; absent before the first
--- KEYS[2…] the keys of the command, declared only so that a cluster checks where they are
+-- KEYS[2…] the keys of the command, if the client may be a cluster client or a pipeline
 -- ARGV[1]  the token of this leader, or empty to only compare KEYS[1] with ARGV[2]
 -- ARGV[2]  what the client expects KEYS[1] to be, since one of its hooks may rewrite keys
--- ARGV[3…] the command
+-- ARGV[3]  the number of keys that the command has
+-- ARGV[4…] the command
 -- Reply    the reply of the command, or one of these errors:
---          PREFIXED <prefix>  the command was not executed, because KEYS[1] is not as expected
+--          PREFIXED <prefix>  the command was not executed, because its keys may lack a hook's prefix
 --          DEPOSED            the command was not executed, because the token is too low
 --          INEXACT            the command was executed, but an integer of its reply was rounded
 --
@@ -146,13 +147,30 @@ local function execute(command)
   return redis.pcall(unpack(command))
 end
 
+-- commandKeysHavePrefix reports whether all keys of the command are declared and start with a hook's prefix. The
+-- hook has added the prefix to the declared keys once more. A pipeline depends on this check, because it cannot
+-- send the script again after PREFIXED.
+local function commandKeysHavePrefix(prefix)
+  if #KEYS - 1 ~= tonumber(ARGV[3]) then
+    return false
+  end
+  for i = 2, #KEYS do
+    if string.sub(KEYS[i], 1, 2 * #prefix) ~= prefix .. prefix then
+      return false
+    end
+  end
+  return true
+end
+
 local token, expectedKey = ARGV[1], ARGV[2]
 if KEYS[1] ~= expectedKey then
   local prefix = string.sub(KEYS[1], 1, -#expectedKey - 1)
   if prefix .. expectedKey ~= KEYS[1] then
-    prefix = '' -- The hook does more than add a prefix.
+    return redis.error_reply('PREFIXED <>') -- The hook does more than add a prefix.
   end
-  return redis.error_reply('PREFIXED <' .. prefix .. '>')
+  if not commandKeysHavePrefix(prefix) then
+    return redis.error_reply('PREFIXED <' .. prefix .. '>')
+  end
 end
 if token == '' then
   return false
@@ -162,7 +180,7 @@ if #largestToken > #token or (#largestToken == #token and largestToken > token) 
   return redis.error_reply('DEPOSED token ' .. token .. ' is below ' .. largestToken)
 end
 -- unpack fails if the command has too many words, so it must run before the first write.
-local command = {unpack(ARGV, 3)}
+local command = {unpack(ARGV, 4)}
 if largestToken ~= token then
   redis.call('SET', KEYS[1], token)
 end
