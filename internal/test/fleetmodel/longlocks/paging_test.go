@@ -16,7 +16,7 @@ import (
 const entryMissed = "a held lock was not read"
 
 const (
-	entries  = 4
+	entries  = 3
 	maxScore = 3
 )
 
@@ -25,7 +25,7 @@ type pagingMutation uint8
 
 const (
 	pagesByOffset pagingMutation = iota + 1
-	pagesCutTies
+	cursorIsScore
 	pagesDescend
 	renewalsLowerScores
 	endsWithoutLiveEntry
@@ -46,7 +46,7 @@ type entry struct {
 type reading struct {
 	begun, ended bool
 
-	// cursor is the last score that was read, or in one mutation the number of entries.
+	// cursor is the rank of the last entry that was read, or in one mutation the number of entries.
 	cursor uint8
 
 	// inQuarantine and epochChanged are about the source.
@@ -67,11 +67,8 @@ type paging struct {
 func (m *paging) Initial() pagingState { return pagingState{} }
 
 func (m *paging) ID(s *pagingState) uint64 {
-	if m.mutation == pagesByOffset || m.mutation == pagesCutTies {
-		// These mutations depend on the order of entries that tie.
-		return fleetmodel.Hash(s.reading, [][entries]entry{s.list})
-	}
-	return fleetmodel.Hash(s.reading, s.list[:])
+	// Entries are not interchangeable, because their order breaks ties.
+	return fleetmodel.Hash(s.reading, [][entries]entry{s.list})
 }
 
 func (m *paging) Describe(step fleetmodel.Step, s *pagingState) string {
@@ -151,7 +148,8 @@ func (m *paging) readPage(s *pagingState) {
 	}
 	page := m.nextPage(s)
 	hasLiveEntry := false
-	for _, e := range page {
+	for _, i := range page {
+		e := &s.list[i]
 		e.found = e.needed
 		hasLiveEntry = hasLiveEntry || !e.stale
 	}
@@ -161,36 +159,35 @@ func (m *paging) readPage(s *pagingState) {
 	case m.mutation == pagesByOffset:
 		s.cursor += uint8(len(page))
 	default:
-		s.cursor = m.rank(page[len(page)-1])
+		s.cursor = m.rank(s, page[len(page)-1])
 	}
 }
 
-// rank is the place of an entry in the order of reading.
-func (m *paging) rank(e *entry) uint8 {
-	if m.mutation == pagesDescend {
-		return maxScore + 1 - e.score
+// rank is the place of entry i in the order of reading. The index stands for the entry's text, which breaks ties.
+func (m *paging) rank(s *pagingState, i int) uint8 {
+	score := s.list[i].score
+	switch m.mutation {
+	case cursorIsScore:
+		return score
+	case pagesDescend:
+		score = maxScore + 1 - score
 	}
-	return e.score
+	return score*entries + uint8(i)
 }
 
-// nextPage returns the next entries above the cursor, and all that tie with the last of them.
-func (m *paging) nextPage(s *pagingState) []*entry {
-	var rest []*entry
-	for i := range s.list {
-		e := &s.list[i]
-		if e.score > 0 && (m.rank(e) > s.cursor || m.mutation == pagesByOffset) {
-			rest = append(rest, e)
+// nextPage returns the indexes of the next entries above the cursor.
+func (m *paging) nextPage(s *pagingState) []int {
+	var rest []int
+	for i, e := range s.list {
+		if e.score > 0 && (m.rank(s, i) > s.cursor || m.mutation == pagesByOffset) {
+			rest = append(rest, i)
 		}
 	}
-	slices.SortStableFunc(rest, func(a, b *entry) int { return cmp.Compare(m.rank(a), m.rank(b)) })
+	slices.SortStableFunc(rest, func(a, b int) int { return cmp.Compare(m.rank(s, a), m.rank(s, b)) })
 	if m.mutation == pagesByOffset {
 		rest = rest[min(int(s.cursor), len(rest)):]
 	}
-	size := min(m.pageSize, len(rest))
-	for size < len(rest) && rest[size].score == rest[size-1].score && m.mutation != pagesCutTies {
-		size++
-	}
-	return rest[:size]
+	return rest[:min(m.pageSize, len(rest))]
 }
 
 // Reading the list of long locks page by page never misses a held lock, even if the list changes between pages. Each
@@ -204,7 +201,7 @@ func TestPaging(t *testing.T) {
 		{"pages of one", noViolation, paging{pageSize: 1}},
 		{"pages of two", noViolation, paging{pageSize: 2}},
 		{"mutation: pages by offset", entryMissed, paging{pageSize: 2, mutation: pagesByOffset}},
-		{"mutation: a page ends among ties", entryMissed, paging{pageSize: 2, mutation: pagesCutTies}},
+		{"mutation: the cursor is only a score", entryMissed, paging{pageSize: 2, mutation: cursorIsScore}},
 		{"mutation: the highest scores come first", entryMissed, paging{pageSize: 2, mutation: pagesDescend}},
 		{"mutation: a shorter renewal lowers the score", entryMissed, paging{pageSize: 2, mutation: renewalsLowerScores}},
 		{"mutation: a page without a live entry is the last", entryMissed, paging{pageSize: 2, mutation: endsWithoutLiveEntry}},
