@@ -114,7 +114,7 @@ func (c *placeholderCopy) endTurn() {
 }
 
 // copyFrom copies page by page, so that the work is not wasted if the client exits. It returns an error only if the
-// target fails or the turn is lost.
+// target fails or is too full, or if the turn is lost.
 func (c *placeholderCopy) copyFrom(source int) error {
 	for page, err := range c.admin.listPages(source, protocol.ReadLongLocks{Placeholders: true}) {
 		if err != nil {

@@ -2,6 +2,7 @@ package transport
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -14,7 +15,8 @@ import (
 	"github.com/quorumlock/redlock/internal/test/testnode"
 )
 
-// These tests cover servers that hide their eviction policy or counter, which testdata/eviction.txt cannot express.
+// These tests cover servers that are nearly full or hide their eviction policy or counter, which
+// testdata/eviction.txt cannot express.
 
 // evict briefly lowers maxmemory to force evictions. If keys are given, only they and the keys with a TTL are evicted,
 // which is one possible outcome of an allkeys-* policy.
@@ -127,4 +129,56 @@ func TestPolicyThatNewConnectionsDoNotSee(t *testing.T) {
 		time.Sleep(3*time.Second + time.Millisecond)
 		require.Equal(t, "connections: the first, and one each second", connections.Load(), 4)
 	})
+}
+
+// A copy of placeholders must not cause an eviction, which would start another quarantine and another copy (R11). The
+// server holds about 40 MB, so a tenth of its memory is over 4 MB. Embedded servers do not measure their memory.
+func TestPlaceholdersAreCopiedOnlyIfTheyFit(t *testing.T) {
+	t.Parallel()
+	const few, many = 1, 4000
+	for name, c := range map[string]struct {
+		policy       string
+		listed, free int
+		fits         bool
+	}{
+		"many, with a tenth free": {"volatile-lru", 2 * many, 6 << 20, true},
+		"many, with less free":    {"volatile-lru", many, 3 << 20, false},
+		"few, with less free":     {"volatile-lru", few, 3 << 20, true},
+		"few, on a full node":     {"allkeys-lru", few, 600 << 10, false},
+		"without evictions":       {"noeviction", few, 600 << 10, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			list := newPagedList(newRealFixture(t, testnode.Args("--maxmemory", "1gb", "--maxmemory-policy", "volatile-lru")), true)
+			list.run("copyplaceholder evicted mine ttl=1h -> granted")
+			list.run("DEL evicted redlock:placeholdercopier -> 2")
+			list.add(list.expiry, binaryKeys("k", c.listed)...)
+			list.mustCommand("SETRANGE", "data", 40<<20-100, "x")
+			used, err := strconv.Atoi(list.infoField("memory", "used_memory"))
+			require.NoError(t, err)
+			list.mustCommand("CONFIG", "SET", "maxmemory-policy", c.policy)
+			list.mustCommand("CONFIG", "SET", "maxmemory", used+c.free)
+
+			vote, keys := "refused", "0"
+			if c.fits {
+				vote, keys = "granted", "3"
+			}
+			list.run("copyplaceholder evicted mine ttl=1h -> " + vote)
+			list.run("copyplaceholder unlisted mine ttl=1h -> " + vote)
+			list.run("EXISTS evicted unlisted redlock:placeholdercopier -> " + keys)
+		})
+	}
+}
+
+// A node that fills up during a copy still ends its turn, so that the next copy need not wait for it.
+func TestFullNodeEndsTheTurnOfACopy(t *testing.T) {
+	t.Parallel()
+	f := newRealFixture(t, testnode.Args("--maxmemory", "1gb", "--maxmemory-policy", "volatile-lru")).newNode("guard")
+	f.run("vouch -> granted")
+	f.mustCommand("SETRANGE", "data", 40<<20-100, "x")
+	f.run("copyplaceholder k mine ttl=1h turn=1h -> granted")
+	used, err := strconv.Atoi(f.infoField("memory", "used_memory"))
+	require.NoError(t, err)
+	f.mustCommand("CONFIG", "SET", "maxmemory", used+600<<10)
+	f.run("copyplaceholder k mine ttl=1h turn=0s -> granted")
+	f.run("EXISTS redlock:placeholdercopier -> 0")
 }
