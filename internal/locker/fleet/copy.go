@@ -132,7 +132,7 @@ func (j *copyJob) readList(i int, mustVote bool) ([]protocol.LongLock, error) {
 	if err := j.keepTurn(); err != nil {
 		return nil, err
 	}
-	for page, err := range j.admin.longLockPages(i) {
+	for page, err := range j.admin.listPages(i, protocol.ReadLongLocks{}) {
 		if err != nil {
 			return nil, err
 		}

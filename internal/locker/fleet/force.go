@@ -213,7 +213,7 @@ func (r fleetReading) checkNoNodeVotes() error {
 func (r fleetReading) checkNoLongLock() error {
 	a := r.admin
 	for _, i := range r.mayHaveLongLocks {
-		for page, err := range a.longLockPages(i) {
+		for page, err := range a.listPages(i, protocol.ReadLongLocks{}) {
 			if errors.Is(err, errKeysForbidden) {
 				return errs.Config([]error{err})
 			}

@@ -15,12 +15,7 @@ var (
 	errKeysForbidden = errors.New("to copy long locks, run a client with permission to read and write all lock keys")
 )
 
-// longLockPages reads the list of long locks of node i, page by page. An error ends the sequence.
-func (a *Admin) longLockPages(i int) iter.Seq2[protocol.LongLockPage, error] {
-	return a.listPages(i, protocol.ReadLongLocks{})
-}
-
-// listPages is like longLockPages, for the list that read selects.
+// listPages reads the list that read selects from node i, page by page. An error ends the sequence.
 func (a *Admin) listPages(i int, read protocol.ReadLongLocks) iter.Seq2[protocol.LongLockPage, error] {
 	return func(yield func(protocol.LongLockPage, error) bool) {
 		var previous protocol.LongLockPage

@@ -138,15 +138,15 @@ func (c *placeholderCopy) copyFrom(source int) error {
 			return err
 		}
 		// The tombstones are read after the write, so that they also show a ForceUnlock that has overtaken it.
-		c.admin.releaseEnded(entriesOfPlaceholders(placeholders))
+		c.admin.releaseEnded(entriesOf(placeholders))
 	}
 	return nil
 }
 
-func entriesOfPlaceholders(placeholders []protocol.LongLock) []protocol.Entry {
+func entriesOf(locks []protocol.LongLock) []protocol.Entry {
 	var entries []protocol.Entry
-	for _, placeholder := range placeholders {
-		entries = append(entries, placeholder.Entry)
+	for _, lock := range locks {
+		entries = append(entries, lock.Entry)
 	}
 	return entries
 }

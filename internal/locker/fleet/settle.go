@@ -142,7 +142,8 @@ func (a *Admin) planCatchUp(i int) (catchUpPlan, bool) {
 	}
 	req.MaxTTL, req.MinQuarantine = longestTTLs(others.markReplies, isVoter)
 	if plan.tooFewVoters || nodeCount == 1 {
-		own := a.readCounterAndClock(i)
+		ownReply := a.askNode(i, protocol.Mark{}.Request())
+		own := protocol.MarkReplyOf(&ownReply)
 		if own.CaughtUp {
 			// Another client has already let the node vote again, and may have reached more of the other nodes.
 			return catchUpPlan{}, false
@@ -177,12 +178,6 @@ func (a *Admin) looksNew(markReplies []protocol.MarkReply) bool {
 	}
 	_, isNew := a.group.OwnedNodes[0].NewFor()
 	return isNew
-}
-
-// readCounterAndClock asks node i for its highest token counter, its clock and its MaxTTL, and waits for the reply.
-func (a *Admin) readCounterAndClock(i int) protocol.MarkReply {
-	reply := a.askNode(i, protocol.Mark{}.Request())
-	return protocol.MarkReplyOf(&reply)
 }
 
 // requiredVoters returns the smallest number of nodes that is sure to share a node with every majority.

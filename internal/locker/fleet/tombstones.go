@@ -30,11 +30,7 @@ func (a *Admin) finishReleasesEarly(i int, plan catchUpPlan) {
 	if err != nil {
 		return
 	}
-	var entries []protocol.Entry
-	for _, lock := range locks {
-		entries = append(entries, lock.Entry)
-	}
-	_, _ = job.finishReleases(entries)
+	_, _ = job.finishReleases(entriesOf(locks))
 }
 
 // finishReleases releases on all nodes those values that have ended, and returns them.
