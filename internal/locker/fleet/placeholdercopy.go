@@ -114,7 +114,7 @@ func (c *placeholderCopy) endTurn() {
 }
 
 // copyFrom copies page by page, so that the work is not wasted if the client exits. It returns an error only if the
-// target fails or the turn is lost.
+// target fails or is too full, or if the turn is lost.
 func (c *placeholderCopy) copyFrom(source int) error {
 	for page, err := range c.admin.listPages(source, protocol.ReadLongLocks{Placeholders: true}) {
 		if err != nil {
@@ -138,15 +138,15 @@ func (c *placeholderCopy) copyFrom(source int) error {
 			return err
 		}
 		// The tombstones are read after the write, so that they also show a ForceUnlock that has overtaken it.
-		c.admin.releaseEnded(entriesOfPlaceholders(placeholders))
+		c.admin.releaseEnded(entriesOf(placeholders))
 	}
 	return nil
 }
 
-func entriesOfPlaceholders(placeholders []protocol.LongLock) []protocol.Entry {
+func entriesOf(locks []protocol.LongLock) []protocol.Entry {
 	var entries []protocol.Entry
-	for _, placeholder := range placeholders {
-		entries = append(entries, placeholder.Entry)
+	for _, lock := range locks {
+		entries = append(entries, lock.Entry)
 	}
 	return entries
 }
