@@ -3,7 +3,7 @@
 -- KEYS[2…] the keys of the command, if the client may be a cluster client or a pipeline
 -- ARGV[1]  the token of this leader, or empty to only compare KEYS[1] with ARGV[2]
 -- ARGV[2]  what the client expects KEYS[1] to be, since one of its hooks may rewrite keys
--- ARGV[3]  the number of keys that the command has
+-- ARGV[3]  the number of keys that the command has; absent without a token, so that any prefix is reported
 -- ARGV[4…] the command
 -- Reply    the reply of the command, or one of these errors:
 --          PREFIXED <prefix>  the command was not executed, because its keys may lack a hook's prefix
@@ -147,9 +147,9 @@ local function execute(command)
   return redis.pcall(unpack(command))
 end
 
--- commandKeysHavePrefix reports whether all keys of the command are declared and start with a hook's prefix. The
--- hook has added the prefix to the declared keys once more. A pipeline depends on this check, because it cannot
--- send the script again after PREFIXED.
+-- commandKeysHavePrefix reports whether all keys of the command are declared and start with a hook's prefix. A
+-- declared key must have the prefix twice: once from the application, and once from the hook. A pipeline depends
+-- on this check, because it cannot send the script again after PREFIXED.
 local function commandKeysHavePrefix(prefix)
   if #KEYS - 1 ~= tonumber(ARGV[3]) then
     return false
