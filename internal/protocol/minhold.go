@@ -45,7 +45,7 @@ func ExpireOf(req *Request) Expire {
 
 // CopyPlaceholders is a request that sets and lists placeholders on a node, whether or not it votes. It leaves out those
 // whose keys are taken. The vote is Refused if it is another copy's turn, but the placeholders are set regardless.
-// A node that has an eviction policy and little free memory refuses, and sets nothing.
+// A node that is likely to evict keys because of the copy sets nothing, and replies with an error.
 type CopyPlaceholders struct {
 	// Copier is a random text that is the same in all requests of one copy.
 	Copier string

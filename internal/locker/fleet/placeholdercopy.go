@@ -95,8 +95,13 @@ func (a *Admin) copyPlaceholders(plan placeholderPlan) error {
 	}
 	if plan.isFinal {
 		c.ignoresTurnUntil = time.Now().Add(a.group.Settings.NodeTimeout)
-	} else if err := c.write(nil); err != nil {
-		return err
+	}
+	// An empty write finds out whether the turn is free, and whether a target that lists placeholders is too full. Such a
+	// target could evict keys just to make room for the buffers of a page.
+	if !plan.isFinal || slices.Contains(plan.sources, plan.target) {
+		if err := c.write(nil); err != nil {
+			return err
+		}
 	}
 	defer c.endTurn()
 	for _, source := range plan.sources {

@@ -135,7 +135,7 @@ func TestPolicyThatNewConnectionsDoNotSee(t *testing.T) {
 // server holds about 40 MB, so a tenth of its memory is over 4 MB. Embedded servers do not measure their memory.
 func TestPlaceholdersAreCopiedOnlyIfTheyFit(t *testing.T) {
 	t.Parallel()
-	const few, many = 1, 4000
+	const short, few, many = 95, 500, 4000
 	for name, c := range map[string]struct {
 		policy       string
 		listed, free int
@@ -144,8 +144,9 @@ func TestPlaceholdersAreCopiedOnlyIfTheyFit(t *testing.T) {
 		"many, with a tenth free": {"volatile-lru", 2 * many, 6 << 20, true},
 		"many, with less free":    {"volatile-lru", many, 3 << 20, false},
 		"few, with less free":     {"volatile-lru", few, 3 << 20, true},
-		"few, on a full node":     {"allkeys-lru", few, 600 << 10, false},
-		"without evictions":       {"noeviction", few, 600 << 10, true},
+		"a short list, when full": {"allkeys-lru", short, 90 << 10, true},
+		"few, on a full node":     {"allkeys-lru", few, 200 << 10, false},
+		"without evictions":       {"noeviction", few, 200 << 10, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			list := newPagedList(newRealFixture(t, testnode.Args("--maxmemory", "1gb", "--maxmemory-policy", "volatile-lru")), true)
@@ -158,7 +159,7 @@ func TestPlaceholdersAreCopiedOnlyIfTheyFit(t *testing.T) {
 			list.mustCommand("CONFIG", "SET", "maxmemory-policy", c.policy)
 			list.mustCommand("CONFIG", "SET", "maxmemory", used+c.free)
 
-			vote, keys := "refused", "0"
+			vote, keys := `unknown error "FULL"`, "0"
 			if c.fits {
 				vote, keys = "granted", "3"
 			}
@@ -172,10 +173,10 @@ func TestPlaceholdersAreCopiedOnlyIfTheyFit(t *testing.T) {
 // A node that fills up during a copy still ends its turn, so that the next copy need not wait for it.
 func TestFullNodeEndsTheTurnOfACopy(t *testing.T) {
 	t.Parallel()
-	f := newRealFixture(t, testnode.Args("--maxmemory", "1gb", "--maxmemory-policy", "volatile-lru")).newNode("guard")
-	f.run("vouch -> granted")
+	f := newPagedList(newRealFixture(t, testnode.Args("--maxmemory", "1gb", "--maxmemory-policy", "volatile-lru")), true)
 	f.mustCommand("SETRANGE", "data", 40<<20-100, "x")
 	f.run("copyplaceholder k mine ttl=1h turn=1h -> granted")
+	f.add(f.expiry, binaryKeys("k", 4000)...)
 	used, err := strconv.Atoi(f.infoField("memory", "used_memory"))
 	require.NoError(t, err)
 	f.mustCommand("CONFIG", "SET", "maxmemory", used+600<<10)
