@@ -344,6 +344,18 @@ func TestBlockedRepairIsRepeated(t *testing.T) {
 	})
 }
 
+// A node waits only briefly for the repair of a short lease, so the holder must not pause for the usual 100 ms.
+func TestBlockedRepairOfAShortLeaseIsRepeatedSooner(t *testing.T) {
+	modelNodes(3).run(t, func(c *client) {
+		c.plantForeignLock(40*ms, node2)
+		lock := c.mustTryLockAndSleep(redlock.Lease(200 * ms))
+		c.assertNoError(lock.Extend(background))
+		c.sleepUntil(90 * ms)
+		c.assertEqual("nodes with the lock", c.nodesWithValue(lock.Value()), "[0 1 2]")
+		c.unlockAndAssertClean(lock)
+	})
+}
+
 // After node0 loses its data, the renewal needs to restore (repair) the key on node2, where a foreign key blocks it.
 // The lock is lost only if that key stays.
 func TestBlockedRepairIsNoProofOfALoss(t *testing.T) {

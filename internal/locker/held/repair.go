@@ -11,8 +11,8 @@ import (
 // (R12).
 
 const (
-	// repairPause is the pause before a blocked repair is repeated.
-	repairPause = 100 * time.Millisecond
+	// maxRepairPause is the pause before a blocked repair is repeated, unless the TTL is short.
+	maxRepairPause = 100 * time.Millisecond
 
 	// maxRepairRepeats limits the repetitions after one renewal, since the other value may stay. More than one is
 	// needed for competing clients that are slow, or that ignore the node's wait for the repair, as older clients do.
@@ -45,5 +45,6 @@ func (l *Lock) scheduleRepairLocked() {
 		return
 	}
 	l.renewal.repairIsBlocked = true
-	l.table.renewals.SetNoLaterThan(&l.renewal.entry, l.now().Add(repairPause))
+	pause := min(maxRepairPause, l.ttl/5) // The node waits for two fifths of the TTL at most.
+	l.table.renewals.SetNoLaterThan(&l.renewal.entry, l.now().Add(pause))
 }
