@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/test/require"
+	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
@@ -36,6 +37,28 @@ func TestContendedTryLockWaitsOutAStallOfHalfTheNodes(t *testing.T) {
 				})
 			})
 		}
+	}
+}
+
+// Without a quorum, a contended TryLock takes as long as its timeouts allow, and no longer. One node is down, one is
+// unresponsive, and the third has the new key of another client. With WithNodeTimeout, the call makes two rounds.
+func TestContendedTryLockWithoutQuorumKeepsItsTimeouts(t *testing.T) {
+	for want, opts := range map[time.Duration][]redlock.Option{3 * sec: nil, sec: {redlock.WithNodeTimeout(500 * ms)}} {
+		synctest.Test(t, func(t *testing.T) {
+			fleet := redlocktest.New(t, 3, redlocktest.Piped())
+			locker := fleet.Locker(t, opts...)
+			require.NoError(t, errOf(locker.TryLock(t.Context(), "connect")))
+			synctest.Wait()
+			fleet.Node(0).Kill()
+			fleet.Node(1).Pause()
+			defer fleet.Node(1).Resume()
+			require.NoError(t, fleet.Node(2).Client().Set(t.Context(), "job", "competitor", 10*sec).Err())
+			start := time.Now()
+			if _, err := locker.TryLock(t.Context(), "job"); err == nil {
+				t.Error("the lock was granted without a quorum")
+			}
+			require.Equal(t, "duration", time.Since(start), want)
+		})
 	}
 }
 
