@@ -40,24 +40,24 @@ func TestContendedTryLockWaitsOutAStallOfHalfTheNodes(t *testing.T) {
 	}
 }
 
-// Without a quorum, a contended TryLock takes as long as its timeouts allow, and no longer. One node is down, one is
-// unresponsive, and the third has the new key of another client. With WithNodeTimeout, the call makes two rounds.
+// Without a quorum, a TryLock that finds a new key waits for one stall timeout, or for one node timeout if that is fixed.
+// One node is down and one is unresponsive.
 func TestContendedTryLockWithoutQuorumKeepsItsTimeouts(t *testing.T) {
-	for want, opts := range map[time.Duration][]redlock.Option{3 * sec: nil, sec: {redlock.WithNodeTimeout(500 * ms)}} {
+	for want, opts := range map[time.Duration][]redlock.Option{3 * sec: nil, 500 * ms: {redlock.WithNodeTimeout(500 * ms)}} {
 		synctest.Test(t, func(t *testing.T) {
-			fleet := redlocktest.New(t, 3, redlocktest.Piped())
+			fleet := redlocktest.New(t, 3, redlocktest.Piped(), redlocktest.Proxied())
+			fleet.Node(2).Delay(ms)
 			locker := fleet.Locker(t, opts...)
-			require.NoError(t, errOf(locker.TryLock(t.Context(), "connect")))
-			synctest.Wait()
+			require.NoError(t, errOf(locker.TryLock(t.Context(), "job", redlock.Lease(10*sec))))
+			time.Sleep(20 * ms)
 			fleet.Node(0).Kill()
 			fleet.Node(1).Pause()
 			defer fleet.Node(1).Resume()
-			require.NoError(t, fleet.Node(2).Client().Set(t.Context(), "job", "competitor", 10*sec).Err())
 			start := time.Now()
 			if _, err := locker.TryLock(t.Context(), "job"); err == nil {
-				t.Error("the lock was granted without a quorum")
+				t.Error("the lock was granted twice")
 			}
-			require.Equal(t, "duration", time.Since(start), want)
+			require.Equal(t, "duration", time.Since(start).Truncate(10*ms), want)
 		})
 	}
 }

@@ -183,6 +183,18 @@ func (n *flakyNode) Send(req node.Request, done func(node.Reply)) {
 	n.modelNode.Send(req, done)
 }
 
+// A node that is too full rejects the copy. Even a final copy must find that out before it reads the node's list, because
+// the reply could cause an eviction.
+func TestFinalCopyOfPlaceholdersReadsNoPageIfTheTargetRejectsIt(t *testing.T) {
+	runWithModelNodes(t, func(t *testing.T, admin *Admin, nodes []*modelNode) {
+		leavePlaceholder(dailyJob, nodes...)
+		admin.group.Nodes[0] = &flakyNode{modelNode: nodes[0], op: protocol.OpCopyPlaceholders}
+		nodes[0].beforePage(1, func() { t.Error("the copy has read a page") })
+		err := admin.copyPlaceholders(placeholderPlan{target: 0, sources: []int{0}, isFinal: true})
+		require.Equal(t, "the copy has failed", err != nil, true)
+	})
+}
+
 func TestPlaceholderIsCopiedFromASourceThatMissesTheFirstPass(t *testing.T) {
 	runWithModelNodes(t, func(t *testing.T, admin *Admin, nodes []*modelNode) {
 		leavePlaceholder(dailyJob, nodes[0], nodes[1])
