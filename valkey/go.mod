@@ -3,7 +3,7 @@ module github.com/quorumlock/redlock/valkey
 go 1.26.0
 
 require (
-	github.com/quorumlock/redlock v0.0.0-20270104093723-fe6eb6ec79ab
+	github.com/quorumlock/redlock v0.0.0-20270104102748-c35e2cbc9a75
 	github.com/valkey-io/valkey-go v1.0.80
 )
 
