@@ -2,6 +2,8 @@ package leader_test
 
 import (
 	"context"
+	"errors"
+	"log/slog"
 	"strings"
 	"testing"
 	"time"
@@ -274,5 +276,25 @@ func TestRecordIsNotReportedAsLeader(t *testing.T) {
 		identity, err := leader.New(newLocker(t, fleet), lockName, "one").Leader(t.Context())
 		require.NoError(t, err)
 		require.Equal(t, "leader", identity, "")
+	})
+}
+
+// A standby waits for the same leader by design, so only an ordinary call logs the leader as a stuck holder.
+func TestStandbyDoesNotLogTheLeader(t *testing.T) {
+	runWithFakeClock(t, func(t *testing.T, fleet *redlocktest.Fleet) {
+		term, err := leader.New(newLocker(t, fleet), lockName, "one").Campaign(t.Context())
+		require.NoError(t, err)
+		defer term.Resign(t.Context())
+		var standbyLog, callerLog strings.Builder
+		standby := fleet.Locker(t, redlock.WithLogger(slog.New(slog.NewTextHandler(&standbyLog, nil))))
+		caller := fleet.Locker(t, redlock.WithLogger(slog.New(slog.NewTextHandler(&callerLog, nil))))
+
+		ctx, cancel := context.WithTimeout(t.Context(), 35*time.Second)
+		defer cancel()
+		go caller.Lock(ctx, lockName)
+		require.NoError(t, leader.New(standby, lockName, "two").Run(ctx, leader.Callbacks{}))
+		require.NoError(t, errors.Join(standby.Close(), caller.Close()))
+		require.Equal(t, "log of the standby", standbyLog.String(), "")
+		require.Equal(t, "records about the leader", strings.Count(callerLog.String(), "holder=one"), 1)
 	})
 }

@@ -147,7 +147,7 @@ func (s *State) setHolder(t broadcast.Tally, majority int, readersMarker string)
 		}
 		s.Left = majorityLifetime(lifetimes, majority)
 		if value == readersMarker {
-			s.Readers = readersOnMajority(t, majority)
+			s.Readers = t.ReadersOnMajority()
 			s.Held = len(s.Readers) > 0
 			continue
 		}
@@ -158,34 +158,6 @@ func (s *State) setHolder(t broadcast.Tally, majority int, readersMarker string)
 			s.Meta = claim.MetaOf(value)
 		}
 	}
-}
-
-// readersOnMajority returns the listed readers that a majority of the nodes has, in sorted order.
-//
-// A node whose list is cut off counts for every reader. It lists those that expire first, and one batch of renewals
-// replaces all of these. So two nodes with the same thousand readers may list none in common.
-func readersOnMajority(t broadcast.Tally, majority int) []string {
-	cutLists := 0
-	var listed []string
-	wholeListsByReader := make(map[string]int)
-	for _, reply := range t.Replies {
-		listed = append(listed, reply.Readers...)
-		if len(reply.Readers) >= protocol.MaxListedReaders {
-			cutLists++
-			continue
-		}
-		for _, reader := range reply.Readers {
-			wholeListsByReader[reader]++
-		}
-	}
-	slices.Sort(listed)
-	var readers []string
-	for _, reader := range slices.Compact(listed) {
-		if wholeListsByReader[reader]+cutLists >= majority {
-			readers = append(readers, reader)
-		}
-	}
-	return readers
 }
 
 // majorityLifetime returns how long a majority of the nodes will keep a key, given its lifetime on each node

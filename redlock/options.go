@@ -254,6 +254,9 @@ func WithNodeNames(names ...string) Option {
 //     logged once per key, for up to 100 keys.
 //
 // Info messages report that a node has recovered or caught up after its quarantine, or that an overload has cleared.
+// They also report, once, a holder behind which calls have been waiting for 30 s, with its [Meta]. This does not apply
+// to semaphores or to the candidates in a leader election.
+//
 // Debug messages report fencing token write-backs (see [TokenWrittenBack]) and failed renewals that will be retried.
 //
 // Logging is asynchronous, so a blocked logger cannot cause a lock to be lost. Up to 65,536 records are buffered.

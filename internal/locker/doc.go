@@ -11,6 +11,7 @@
 //	held           renews, expires and releases held locks
 //	forceunlock    deletes the locks of other holders
 //	waitqueue      does the I/O for calls that wait in the nodes' queues
+//	stuck          logs a holder that keeps calls waiting for a long time
 //	claim          tracks one lock value on the nodes, from its first request to its release
 //	waiting        decides which waiting call is next, without I/O or a clock
 //	subscriptions  routes the messages that the nodes publish

@@ -31,6 +31,7 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/freeslots"
 	"github.com/quorumlock/redlock/internal/locker/held"
 	"github.com/quorumlock/redlock/internal/locker/settings"
+	"github.com/quorumlock/redlock/internal/locker/stuck"
 	"github.com/quorumlock/redlock/internal/locker/subscriptions"
 	"github.com/quorumlock/redlock/internal/locker/tokens"
 	"github.com/quorumlock/redlock/internal/locker/waiting"
@@ -45,6 +46,7 @@ type Acquirer struct {
 	Subscriptions *subscriptions.Manager
 	Claims        *claim.Registry
 	Waiters       *waitqueue.Driver
+	Stuck         *stuck.Detector
 	FreeSlots     *freeslots.Cache
 	Held          *held.Table
 

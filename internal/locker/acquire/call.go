@@ -86,6 +86,9 @@ type call struct {
 	// does so from when it first joins a queue until it stops waiting.
 	retainsSubscriptions bool
 
+	// watchesHolders is true while the call's locks are registered with the Detector of stuck locks.
+	watchesHolders bool
+
 	// resumedValue is the old value of the lock that the call is taking over with a Resume request. It is empty
 	// at all other times.
 	resumedValue string

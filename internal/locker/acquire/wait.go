@@ -26,6 +26,7 @@ func (c *call) wait(attempt func() error) error {
 	if c.options.IsTry() {
 		return c.waitForNodes(attempt)
 	}
+	defer c.unwatchHolders()
 	c.admissionLane = admission.LaneWaiters
 	if c.shouldQueueFirst() {
 		if done, err := c.waitInQueues(attempt); done {
@@ -57,6 +58,7 @@ func (c *call) wait(attempt func() error) error {
 		if err := c.backOff(attempts, refusal, refusedAt, nodeReturned); err != nil {
 			return err
 		}
+		c.observeHolders(refusal) // After the pause, the replies of the slower nodes have arrived too.
 		c.admissionLane = admission.LaneRetries
 		if c.options.FailOnNoQuorum {
 			// During an outage the lane of retries hardly moves, so the call would learn of it late.

@@ -23,6 +23,7 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/freeslots"
 	"github.com/quorumlock/redlock/internal/locker/held"
 	"github.com/quorumlock/redlock/internal/locker/settings"
+	"github.com/quorumlock/redlock/internal/locker/stuck"
 	"github.com/quorumlock/redlock/internal/locker/subscriptions"
 	"github.com/quorumlock/redlock/internal/locker/tokens"
 	"github.com/quorumlock/redlock/internal/locker/waitqueue"
@@ -178,12 +179,14 @@ func (e *Engine) createComponents(admissionTimeout time.Duration, suspensions bo
 	admin := fleet.NewAdmin(group, proposer)
 	subs := subscriptions.NewManager(group)
 	claims := claim.NewRegistry(group, proposer, admin, subs)
+	detector := stuck.NewDetector(group, subs.LockerID())
 	waiters := waitqueue.NewDriver(waitqueue.Dependencies{
 		Group:         group,
 		Tokens:        proposer,
 		Fleet:         admin,
 		Subscriptions: subs,
 		Claims:        claims,
+		Stuck:         detector,
 	})
 	freeSlots := freeslots.NewCache(e.settings.NodeTimeout)
 	heldLocks := held.NewTable(group, subs, waiters, freeSlots, e.setOverloaded)
@@ -195,6 +198,7 @@ func (e *Engine) createComponents(admissionTimeout time.Duration, suspensions bo
 		Subscriptions: subs,
 		Claims:        claims,
 		Waiters:       waiters,
+		Stuck:         detector,
 		FreeSlots:     freeSlots,
 		Held:          heldLocks,
 	}

@@ -59,6 +59,18 @@ type Lock struct {
 
 	// Shared is true for a shared (read) lock. It is set by RLock and TryRLock, not by an option.
 	Shared bool
+
+	// Standby is true for a candidate in an election, which expects to wait for one holder for a long time.
+	Standby bool
+}
+
+// StandbyOption returns a redlock.LockOption that sets Standby. It is generic for the same reason as ApplyLockOptions.
+func StandbyOption[Option ~func(*Config), Config ~struct{ Lock }]() Option {
+	return func(config *Config) {
+		options := struct{ Lock }(*config)
+		options.Standby = true
+		*config = Config(options)
+	}
 }
 
 // ApplyLockOptions applies a list of redlock.LockOption to an empty Lock, and returns that. It is generic

@@ -23,6 +23,7 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/broadcast"
 	"github.com/quorumlock/redlock/internal/locker/claim"
 	"github.com/quorumlock/redlock/internal/locker/fleet"
+	"github.com/quorumlock/redlock/internal/locker/stuck"
 	"github.com/quorumlock/redlock/internal/locker/subscriptions"
 	"github.com/quorumlock/redlock/internal/locker/tokens"
 	"github.com/quorumlock/redlock/internal/locker/waiting"
@@ -37,6 +38,7 @@ type Dependencies struct {
 	Fleet         *fleet.Admin
 	Subscriptions *subscriptions.Manager
 	Claims        *claim.Registry
+	Stuck         *stuck.Detector
 }
 
 // Driver runs the waiting.Machine of one Locker. It is safe for concurrent use.

@@ -13,6 +13,7 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/claim"
 	"github.com/quorumlock/redlock/internal/locker/fleet"
 	"github.com/quorumlock/redlock/internal/locker/settings"
+	"github.com/quorumlock/redlock/internal/locker/stuck"
 	"github.com/quorumlock/redlock/internal/locker/subscriptions"
 	"github.com/quorumlock/redlock/internal/locker/tokens"
 	"github.com/quorumlock/redlock/internal/locker/waiting"
@@ -123,6 +124,7 @@ func newFixture(t *testing.T) *fixture {
 	deps := Dependencies{Group: group, Tokens: tokens.NewProposer(true), Subscriptions: subscriptions.NewManager(group)}
 	deps.Fleet = fleet.NewAdmin(group, deps.Tokens)
 	deps.Claims = claim.NewRegistry(group, deps.Tokens, deps.Fleet, deps.Subscriptions)
+	deps.Stuck = stuck.NewDetector(group, deps.Subscriptions.LockerID())
 	f.Driver = NewDriver(deps)
 	deps.Subscriptions.SetListeners(f.Driver, func() {})
 	return f

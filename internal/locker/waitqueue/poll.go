@@ -9,6 +9,7 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/claim"
 	"github.com/quorumlock/redlock/internal/locker/waiting"
 	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/quorum"
 )
 
 // pollWhenAdmitted sends the next poll for a lock or semaphore as soon as the limit on concurrent requests allows.
@@ -69,9 +70,13 @@ func (d *Driver) poll(topic waiting.Topic, admitted bool) {
 	handleReply := func(i int, reply node.Reply) {
 		b.Record(i, reply)
 		d.deps.Tokens.Observe(reply.Token)
+		isLock := topic.Slots == 0
 		// A waiting call makes no attempts, so only a poll shows that the holder has overwritten its lock with data.
-		if isLock := topic.Slots == 0; isLock && (claim.ShowsDataKey(&reply) || reply.Err != nil) {
+		if isLock && (claim.ShowsDataKey(&reply) || reply.Err != nil) {
 			d.deps.Claims.WarnOfDataKey(b.Tally(), topic.Key)
+		}
+		if isLock && reply.Vote == quorum.Granted {
+			d.deps.Stuck.Observe(topic.Key, i, &reply, poll.Request.QueueEntries)
 		}
 		if reply.Behind {
 			// The node must catch up with the others before it votes again. A request to acquire would start that,

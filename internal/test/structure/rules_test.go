@@ -40,6 +40,7 @@ var layers = [][]string{
 	{"internal/locker/acquire"},
 	{"internal/locker/held", "internal/locker/forceunlock"},
 	{"internal/locker/waitqueue"},
+	{"internal/locker/stuck"},
 	{"internal/locker/claim"},
 	{"internal/locker/fleet", "internal/locker/subscriptions", "internal/locker/waiting"},
 	{"internal/locker/broadcast", "internal/locker/waiting/nodeview"},
