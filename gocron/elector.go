@@ -18,7 +18,8 @@ import (
 // lock, so it can overlap with the next leader's jobs.
 //
 // If the leader resigns immediately after running a job, a host whose clock is behind may run the job again. To prevent
-// this kind of duplicate run, use this package's [Locker] instead of an Elector.
+// this kind of duplicate run, use this package's [Locker] instead of an Elector. A Locker also keeps running jobs during
+// a deployment, whereas no host starts a job while the leader's scheduler is shutting down.
 type Elector struct {
 	locks *redlock.Locker
 	name  string
@@ -100,7 +101,7 @@ func (e *Elector) campaign(ctx context.Context) outcome {
 		// If it has noticed, it waits out the quarantine itself.
 		longestQuarantine = 0
 	}
-	result := attempt(ctx, e.locks, e.name, 0, longestQuarantine)
+	result := attempt(ctx, e.locks, e.name, longestQuarantine)
 	if result.err == nil || errors.Is(result.err, redlock.ErrHeld) {
 		e.followsAnother = result.err != nil
 	}

@@ -2,6 +2,7 @@ package redlockgocron_test
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -141,6 +142,23 @@ func TestLocker(t *testing.T) {
 		f.startHosts(f.withLocker, jobTakes(5*period/2), clockSkews{0, 0, 0})
 		f.requireTotalRunsAfter(9*period+period/4, 3)
 	})
+	for maxHold, runs := range map[time.Duration]int{0: 1, -1: 1, 2 * period: 3} {
+		runScenario(t, fmt.Sprint("a job that hangs runs again only after a positive MaxHold: ", maxHold), func(f *fixture) {
+			withMaxHold := func(locks *redlock.Locker) gocron.SchedulerOption {
+				locker, err := redlockgocron.NewLocker(locks, f.hold)
+				require.NoError(f, err)
+				locker.SetMaxHold(maxHold)
+				return gocron.WithDistributedLocker(locker)
+			}
+			const hang = 8 * period
+			f.startHosts(withMaxHold, jobTakes(hang), clockSkews{0, 0})
+			f.requireTotalRunsAfter(hang-period, runs)
+			for _, stop := range f.stopHost {
+				stop()
+			}
+			time.Sleep(hang)
+		})
+	}
 	runScenario(t, "a lagging host does not repeat the run of a host that has just shut down", func(f *fixture) {
 		f.startHosts(f.withLocker, jobTakes(time.Millisecond), clockSkews{0, -time.Second})
 		f.requireTotalRunsAfter(period/2+10*time.Millisecond, 1)

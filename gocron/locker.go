@@ -33,7 +33,8 @@ import (
 )
 
 // Locker implements per-job locking for gocron.WithDistributedLocker and gocron.WithDistributedJobLocker. A job's lock
-// is renewed automatically for as long as the job runs, and other hosts skip the job during that time.
+// is renewed automatically for as long as the job runs, and other hosts skip the job during that time. A job that hangs
+// therefore never runs again, unless you call [Locker.SetMaxHold].
 //
 // gocron does not notify a job when its lock is lost. If concurrent runs would be harmful, acquire a separate lock
 // inside the job with [redlock.Locker.Do], which cancels its context when the lock is lost.
@@ -41,6 +42,7 @@ type Locker struct {
 	locks *redlock.Locker
 	hold  time.Duration
 
+	maxHold           time.Duration
 	longestQuarantine time.Duration
 }
 
@@ -72,6 +74,13 @@ func NewLocker(locks *redlock.Locker, hold time.Duration) (*Locker, error) {
 	return &Locker{locks: locks, hold: hold, longestQuarantine: defaultLongestQuarantine}, nil
 }
 
+// SetMaxHold stops renewing a job's lock once the job has run for d, as [redlock.MaxHold] does. The lock expires at most
+// one TTL later, so that a job that hangs runs again at its next scheduled time. gocron does not stop the earlier run,
+// so d must exceed the longest healthy run.
+//
+// By default, or if d is zero or negative, there is no limit. Call SetMaxHold before starting the scheduler.
+func (l *Locker) SetMaxHold(d time.Duration) { l.maxHold = d }
+
 // Lock is called by gocron with the name of a job. It acquires two locks: "<name>", which is held while the job runs,
 // and "<name>/started", which remains reserved for the deduplication window (see [NewLocker]).
 //
@@ -85,12 +94,16 @@ func NewLocker(locks *redlock.Locker, hold time.Duration) (*Locker, error) {
 func (l *Locker) Lock(ctx context.Context, name string) (gocron.Lock, error) {
 	// Older versions acquire these two locks in this order. With a different order, an old and a new host could acquire
 	// one lock each, and both would skip the run.
-	started, err := l.acquire(ctx, name+"/started", l.hold)
+	started, err := l.acquire(ctx, name+"/started", redlock.MinHold(l.hold))
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = started.Unlock(context.WithoutCancel(ctx)) }()
-	lock, err := l.acquire(ctx, name, 0)
+	var options []redlock.LockOption
+	if l.maxHold > 0 {
+		options = append(options, redlock.MaxHold(l.maxHold))
+	}
+	lock, err := l.acquire(ctx, name, options...)
 	if err != nil { // For example, the previous run is still in progress.
 		started.SetMinHold(0) // A run that was skipped must not delay the next.
 		return nil, err
@@ -98,10 +111,9 @@ func (l *Locker) Lock(ctx context.Context, name string) (gocron.Lock, error) {
 	return lock, nil
 }
 
-// acquire tries to acquire a lock with the given MinHold, retrying until the outcome is final or the time limit is
-// reached.
-func (l *Locker) acquire(ctx context.Context, name string, minHold time.Duration) (*redlock.Lock, error) {
+// acquire tries to acquire a lock, retrying until the outcome is final or the time limit is reached.
+func (l *Locker) acquire(ctx context.Context, name string, options ...redlock.LockOption) (*redlock.Lock, error) {
 	// A host that was still retrying after the hold had expired would repeat the run.
 	timeLimit := min(l.hold, l.locks.MaxTTL()) / 2
-	return retry(ctx, timeLimit, func() outcome { return attempt(ctx, l.locks, name, minHold, l.longestQuarantine) })
+	return retry(ctx, timeLimit, func() outcome { return attempt(ctx, l.locks, name, l.longestQuarantine, options...) })
 }

@@ -23,8 +23,10 @@ type outcome struct {
 // their timeout.
 //
 // If nodes are quarantined for at most longestQuarantine, attempt waits for them.
-func attempt(ctx context.Context, locks *redlock.Locker, name string, hold, longestQuarantine time.Duration) outcome {
-	options := []redlock.LockOption{hostnameMeta(), redlock.Wait(time.Nanosecond), redlock.MinHold(hold)}
+func attempt(
+	ctx context.Context, locks *redlock.Locker, name string, longestQuarantine time.Duration, options ...redlock.LockOption,
+) outcome {
+	options = append([]redlock.LockOption{hostnameMeta(), redlock.Wait(time.Nanosecond)}, options...)
 	lock, err := locks.TryLock(ctx, name, options...)
 	if wait := timeToWaitOut(err, longestQuarantine); wait > 0 {
 		lock, err = locks.TryLock(ctx, name, append(options, redlock.WaitForNodes(wait))...)

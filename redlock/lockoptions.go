@@ -14,7 +14,8 @@ type LockOption func(*lockConfig)
 type lockConfig struct{ settings.Lock }
 
 // Lease acquires the lock for a fixed duration d instead of the TTL, and disables automatic renewal. The duration can
-// be as short as 10 ms, but must be longer than a round trip to the nodes.
+// be as short as 10 ms, but must be longer than a round trip to the nodes. [Locker.Close] releases the lock early, so
+// use [MinHold] for a cooldown that outlasts the process.
 //
 // A lock that lasts more than 10 s is at risk of being granted to a second client if every node that stores it loses
 // its data, for example when a single Redis server restarts without persistence. See "Restarts" in the package

@@ -1,4 +1,4 @@
-// Package schedulers contains the scheduled job recipes from the [guide].
+// Package schedulers contains the leader election and scheduled job recipes from the [guide].
 //
 // [guide]: https://github.com/quorumlock/redlock/blob/main/docs/guide.md#scheduled-jobs
 package schedulers
@@ -19,41 +19,90 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// Once runs report on only one of the hosts that call it within a 30-second window.
-func Once(ctx context.Context, locker *redlock.Locker, report func(context.Context)) error {
-	err := locker.TryDo(ctx, "report", func(ctx context.Context, _ *redlock.Lock) error {
-		report(ctx)
-		return nil
-	}, redlock.MinHold(30*time.Second), redlock.WaitForNodes(time.Minute))
+// Lead runs work on one host at a time, until ctx is cancelled.
+func Lead(ctx context.Context, locker *redlock.Locker, host string, work func(context.Context, *leader.Term) error) error {
+	return leader.New(locker, "leader/indexer", host).RunGracefully(ctx, leader.Callbacks{
+		OnStartedLeading: func(leading context.Context, term *leader.Term) {
+			err := work(leading, term) // It must block until leading is cancelled, and stop everything before it returns.
+			if leading.Err() != nil {
+				return // This host is shutting down, or has lost the lock.
+			}
+			log.Print("resigning because the work ended: ", err)
+			term.Resign(ctx) // Otherwise, this host would remain the leader and do nothing.
+			select {
+			case <-time.After(time.Second): // The pause limits the retries if the failure lasts.
+			case <-ctx.Done():
+			}
+		},
+	})
+}
+
+// Job is the work of a scheduled job.
+type Job = func(context.Context) error
+
+// RunEvery runs job on one host at each multiple of interval, until ctx is cancelled.
+func RunEvery(ctx context.Context, locker *redlock.Locker, name string, interval time.Duration, job Job) {
+	for {
+		due := time.Now().Truncate(interval).Add(interval)
+		select {
+		case <-time.After(time.Until(due)):
+		case <-ctx.Done():
+			return
+		}
+		if err := RunOnce(ctx, locker, name, interval, job); err != nil {
+			log.Printf("%s: %v", name, err)
+		}
+	}
+}
+
+// RunOnce runs job unless another host has started this run, or is still busy with the previous one.
+func RunOnce(ctx context.Context, locker *redlock.Locker, name string, interval time.Duration, job Job) error {
+	err := locker.TryDo(ctx, name, func(ctx context.Context, _ *redlock.Lock) error { return job(ctx) },
+		redlock.MinHold(interval/3),      // A host whose clock lags does not repeat the run.
+		redlock.WaitForNodes(interval/3), // A quarantine delays the run instead of skipping it.
+		redlock.MaxHold(time.Hour),       // A run that hangs loses the lock. This must exceed your longest run.
+	)
 	if errors.Is(err, redlock.ErrHeld) {
-		return nil // another host acquired the lock for this run
+		return nil
 	}
 	return err
 }
 
-// Gocron runs each go-co-op/gocron job on the first host to acquire the job's lock.
-func Gocron(ctx context.Context, locker *redlock.Locker, report func(context.Context)) error {
-	jobLocker, err := redlockgocron.NewLocker(locker, 5*time.Second)
-	if err != nil {
-		return err
-	}
-	alert := gocron.AfterLockError(func(_ uuid.UUID, job string, err error) {
-		if !errors.Is(err, redlock.ErrHeld) {
-			log.Printf("%s skipped: %v", job, err)
-		}
+// Once runs report on only one of the hosts that call it within a 30-second window.
+func Once(ctx context.Context, locker *redlock.Locker, report func(context.Context)) error {
+	return RunOnce(ctx, locker, "report", 90*time.Second, func(ctx context.Context) error {
+		report(ctx)
+		return nil
 	})
-	s, err := gocron.NewScheduler(
-		gocron.WithDistributedLocker(jobLocker),
-		gocron.WithGlobalJobOptions(gocron.WithEventListeners(alert)),
-		gocron.WithStopTimeout(time.Hour), // Shutdown must wait for the longest job.
-	)
-	if err != nil {
-		return err
-	}
-	return run(ctx, s, report)
 }
 
-// Elected runs all go-co-op/gocron jobs on the elected leader.
+// Gocron runs each go-co-op/gocron job on the first host to acquire the job's lock.
+func Gocron(ctx context.Context, locker *redlock.Locker, report func(context.Context)) error {
+	jobLocker, err := redlockgocron.NewLocker(locker, 5*time.Second) // Clocks may differ by half of this window.
+	if err != nil {
+		return err
+	}
+	jobLocker.SetMaxHold(time.Hour) // A run that hangs loses the lock. This must exceed your longest run.
+	logSkipped := gocron.AfterLockError(func(_ uuid.UUID, name string, err error) {
+		if !errors.Is(err, redlock.ErrHeld) {
+			log.Printf("%s skipped: %v", name, err)
+		}
+	})
+	s, err := gocron.NewScheduler(gocron.WithDistributedLocker(jobLocker), gocron.WithStopTimeout(time.Hour))
+	if err != nil {
+		return err
+	}
+	_, err = s.NewJob(gocron.CronJob("CRON_TZ=UTC * * * * *", false), gocron.NewTask(report),
+		gocron.WithName("report"), gocron.WithEventListeners(logSkipped))
+	if err == nil {
+		s.Start()
+		<-ctx.Done()
+	}
+	return errors.Join(err, s.Shutdown()) // This waits for running jobs. Close the Locker afterwards.
+}
+
+// Elected runs all go-co-op/gocron jobs on the elected leader. No job starts while a leader that is shutting down
+// waits for its running jobs, so prefer [Gocron].
 func Elected(ctx context.Context, locker *redlock.Locker, report func(context.Context)) error {
 	elector, err := redlockgocron.NewElector(locker, "scheduler")
 	if err != nil {
@@ -66,7 +115,12 @@ func Elected(ctx context.Context, locker *redlock.Locker, report func(context.Co
 	if err != nil {
 		return err
 	}
-	return run(ctx, s, report)
+	_, err = s.NewJob(gocron.CronJob("CRON_TZ=UTC * * * * *", false), gocron.NewTask(report))
+	if err == nil {
+		s.Start()
+		<-ctx.Done()
+	}
+	return errors.Join(err, s.Shutdown()) // This waits for running jobs. Close the Locker afterwards.
 }
 
 type loggingElector struct{ gocron.Elector }
@@ -79,16 +133,25 @@ func (e loggingElector) IsLeader(ctx context.Context) error {
 	return err
 }
 
-func run(ctx context.Context, s gocron.Scheduler, report func(context.Context)) error {
-	_, err := s.NewJob(gocron.CronJob("* * * * *", false), gocron.NewTask(report), gocron.WithName("report"))
-	if err == nil {
-		s.Start()
-		<-ctx.Done()
+// CronWithLocks runs each robfig/cron job on the first host to acquire the job's lock.
+func CronWithLocks(ctx context.Context, locker *redlock.Locker, report Job) error {
+	c := cron.New(cron.WithLocation(time.UTC))
+	_, err := c.AddFunc("* * * * *", func() {
+		if err := RunOnce(ctx, locker, "report", time.Minute, report); err != nil {
+			log.Print("report: ", err)
+		}
+	})
+	if err != nil {
+		return err
 	}
-	return errors.Join(err, s.Shutdown()) // Shut down before closing the Locker.
+	c.Start()
+	<-ctx.Done()
+	<-c.Stop().Done() // This waits for running jobs. Close the Locker afterwards.
+	return nil
 }
 
-// Cron runs robfig/cron jobs on the elected leader.
+// Cron runs robfig/cron jobs on the elected leader. No job starts while a leader that is shutting down waits for its
+// running jobs, so prefer [CronWithLocks].
 func Cron(ctx context.Context, locker *redlock.Locker, host string, report func(context.Context)) error {
 	everyMinute, err := cron.ParseStandard("* * * * *")
 	if err != nil {

@@ -2,109 +2,172 @@ package schedulers
 
 import (
 	"context"
-	"fmt"
+	"errors"
 	"log"
-	"strings"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/redis/go-redis/v9"
-
 	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
-
-	_ "github.com/quorumlock/redlock/internal/test/racecrash" // needed for synctest with -race
 )
 
-// host holds the dependencies of the recipes. It pushes reports to the asynq queue on a node.
-type host struct {
-	*redlocktest.Node
-	name   string
-	locker *redlock.Locker
-}
+var errJob = errors.New("the database is down")
 
-const queue = "asynq:{default}:pending"
-
-func (h host) MakeRedisClient() any       { return redis.NewClient(h.Options()) }
-func (h host) report(ctx context.Context) { h.Client().RPush(ctx, queue, h.name) }
-
-var recipes = map[string]func(context.Context, host) error{
-	"cron":    func(ctx context.Context, h host) error { return Cron(ctx, h.locker, h.name, h.report) },
-	"gocron":  func(ctx context.Context, h host) error { return Gocron(ctx, h.locker, h.report) },
-	"elected": func(ctx context.Context, h host) error { return Elected(ctx, h.locker, h.report) },
-	"asynq":   func(ctx context.Context, h host) error { return Asynq(ctx, h.locker, h.name, h) },
-	"once": func(ctx context.Context, h host) (err error) {
-		// The second host runs 15 s late, long after the first has finished the job.
-		late := map[string]time.Duration{"1": 15 * time.Second}[h.name]
-		for err == nil {
-			select {
-			case <-time.After(time.Until(time.Now().Truncate(time.Minute).Add(time.Minute + late))):
-				err = Once(ctx, h.locker, h.report)
-			case <-ctx.Done():
-				return nil
-			}
-		}
-		return err
+// recipes has the recipes that run a job every minute.
+var recipes = map[string]func(context.Context, host, Job) error{
+	"RunEvery": func(ctx context.Context, h host, job Job) error {
+		RunEvery(ctx, h.locker, "report", time.Minute, job)
+		return nil
 	},
+	"CronWithLocks": func(ctx context.Context, h host, job Job) error { return CronWithLocks(ctx, h.locker, job) },
+	"Gocron":        func(ctx context.Context, h host, job Job) error { return Gocron(ctx, h.locker, logErrors(job)) },
+	"Elected":       func(ctx context.Context, h host, job Job) error { return Elected(ctx, h.locker, logErrors(job)) },
+	"Cron":          func(ctx context.Context, h host, job Job) error { return Cron(ctx, h.locker, h.name, logErrors(job)) },
 }
 
-// Each recipe runs the job once per minute on one of two hosts, even after the first host stops. The gocron recipes
-// log runs that are skipped because there is no quorum, but not runs that another host executes.
-func TestOnceAMinute(t *testing.T) {
-	defer log.SetOutput(log.Writer())
-	for name, recipe := range recipes {
-		var logs strings.Builder
-		log.SetOutput(&logs)
-		synctest.Test(t, func(t *testing.T) {
-			fleet := redlocktest.New(t, 3, redlocktest.Piped())
-			var hosts sync.WaitGroup
-			for i, lifetime := range []time.Duration{150 * time.Second, 260 * time.Second} {
-				locker, err := redlock.New(fleet.Clients())
-				require.NoError(t, err)
-				if i == 0 {
-					require.NoError(t, locker.Bootstrap(t.Context()))
-				}
-				hosts.Go(func() {
-					defer locker.Close()
-					ctx, cancel := context.WithTimeout(t.Context(), lifetime)
-					defer cancel()
-					if err := recipe(ctx, host{fleet.Node(0), fmt.Sprint(i), locker}); err != nil {
-						t.Errorf("%s: %v", name, err)
-					}
-				})
-				time.Sleep(10 * time.Second)
-			}
-			for minute := range int64(4) {
-				time.Sleep(time.Minute)
-				if n := fleet.Node(0).Client().LLen(t.Context(), queue).Val(); n != minute+1 {
-					t.Errorf("%s: %d reports in %d minutes", name, n, minute+1)
-				}
-			}
-			hosts.Wait()
-			if name == "gocron" || name == "elected" {
-				locker, _ := redlock.New(fleet.Clients())
-				defer locker.Close()
-				fleet.Node(1).Kill()
-				fleet.Node(2).Kill()
-				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-				defer cancel()
-				err := recipe(ctx, host{fleet.Node(0), "2", locker})
-				if s := logs.String(); err != nil || strings.Count(s, "skipped: ") != 1 || !strings.Contains(s, redlock.ErrNoQuorum.Error()) ||
-					fleet.Node(0).Client().LLen(t.Context(), queue).Val() != 4 {
-					t.Errorf("%s without a quorum: want no report and one message, got %v and %q", name, err, s)
-				}
-			}
+var recipesWithJobLocks = []string{"RunEvery", "CronWithLocks", "Gocron"}
+
+func logErrors(job Job) func(context.Context) {
+	return func(ctx context.Context) {
+		if err := job(ctx); err != nil {
+			log.Print(err)
+		}
+	}
+}
+
+// schedule makes the hosts run job with the named recipe. The result checks in which minutes the runs have started.
+func (d *deployment) schedule(recipe string, job func(minute int) error) (requireRuns func(minutes ...int)) {
+	var mu sync.Mutex
+	var runs []int
+	d.recipe = func(ctx context.Context, h host) error {
+		return recipes[recipe](ctx, h, func(context.Context) error {
+			minute := int(d.elapsed() / time.Minute)
+			mu.Lock()
+			runs = append(runs, minute)
+			mu.Unlock()
+			return job(minute)
 		})
 	}
+	return func(minutes ...int) {
+		d.Helper()
+		mu.Lock()
+		defer mu.Unlock()
+		if !slices.Equal(runs, minutes) {
+			d.Fatalf("the job ran in the minutes %v, want %v", runs, minutes)
+		}
+	}
+}
+
+func succeed(int) error { return nil }
+
+func TestJobRunsOnceAMinuteDespiteAFailureAndADeployment(t *testing.T) {
+	for recipe := range recipes {
+		t.Run(recipe, func(t *testing.T) {
+			simulate(t, 3, func(d *deployment) {
+				requireRuns := d.schedule(recipe, func(minute int) error {
+					if minute == 2 {
+						return errJob
+					}
+					time.Sleep(28 * time.Second) // Each host is replaced during a run.
+					return nil
+				})
+				d.startThreeHosts()
+				d.sleepUntil(3*time.Minute + time.Second)
+				d.deploy()
+				requireRuns(1, 2, 3, 4, 5, 6)
+				d.requireLogged(errJob.Error(), 1)
+				d.requireLogged("\n", 1)
+			})
+		})
+	}
+}
+
+// asynq only enqueues the job, so its failures do not affect the scheduler.
+func TestAsynqEnqueuesOnceAMinuteDespiteADeployment(t *testing.T) {
+	simulate(t, 3, func(d *deployment) {
+		d.recipe = func(ctx context.Context, h host) error { return Asynq(ctx, h.locker, h.name, h) }
+		d.startThreeHosts()
+		d.sleepUntil(3*time.Minute + time.Second)
+		d.deploy()
+		require.Equal(d, "tasks", d.fleet.Node(0).Client().LLen(d.Context(), "asynq:{default}:pending").Val(), 6)
+	})
+}
+
+func TestJobThatHangsRunsAgainAfterAnHour(t *testing.T) {
+	for _, recipe := range []string{"RunEvery", "Gocron"} {
+		t.Run(recipe, func(t *testing.T) {
+			simulate(t, 1, func(d *deployment) {
+				const end = 63*time.Minute + time.Second
+				requireRuns := d.schedule(recipe, func(minute int) error {
+					if minute == 1 {
+						d.sleepUntil(end)
+					}
+					return nil
+				})
+				d.startThreeHosts()
+				d.sleepUntil(end)
+				requireRuns(1, 62, 63)
+			})
+		})
+	}
+}
+
+func TestRestartOfTheOnlyServerDelaysARun(t *testing.T) {
+	for _, recipe := range recipesWithJobLocks {
+		t.Run(recipe, func(t *testing.T) {
+			simulate(t, 1, func(d *deployment) {
+				requireRuns := d.schedule(recipe, succeed)
+				d.startThreeHosts()
+				d.sleepUntil(2*time.Minute - time.Second)
+				require.NoError(d, d.fleet.Node(0).RestartEmpty())
+				d.sleepUntil(3*time.Minute + time.Second)
+				requireRuns(1, 2, 3)
+			})
+		})
+	}
+}
+
+func TestRunWithoutAQuorumIsLogged(t *testing.T) {
+	for _, recipe := range append([]string{"Elected"}, recipesWithJobLocks...) {
+		t.Run(recipe, func(t *testing.T) {
+			simulate(t, 1, func(d *deployment) {
+				requireRuns := d.schedule(recipe, succeed)
+				d.startHost()
+				d.sleepUntil(30 * time.Second)
+				d.fleet.Node(0).Kill()
+				d.sleepUntil(110 * time.Second)
+				requireRuns()
+				d.requireLogged(redlock.ErrNoQuorum.Error(), 1)
+			})
+		})
+	}
+}
+
+func TestLaggingHostDoesNotRepeatARun(t *testing.T) {
+	simulate(t, 1, func(d *deployment) {
+		runs := 0
+		for _, lag := range []time.Duration{0, 15 * time.Second, 29 * time.Second} {
+			d.sleepUntil(lag)
+			require.NoError(d, Once(d.Context(), d.fleet.Locker(d), func(context.Context) { runs++ }))
+		}
+		require.Equal(d, "runs", runs, 1)
+	})
 }
 
 // A host that shuts down during a job must keep its lock until the job returns.
 func TestShutdownKeepsLockUntilJobReturns(t *testing.T) {
 	cron := func(ctx context.Context, locker *redlock.Locker, report func(context.Context)) error {
 		return Cron(ctx, locker, "host", report)
+	}
+	cronWithLocks := func(ctx context.Context, locker *redlock.Locker, report func(context.Context)) error {
+		return CronWithLocks(ctx, locker, func(ctx context.Context) error {
+			report(ctx)
+			return nil
+		})
 	}
 	for _, test := range []struct {
 		name, lockName string
@@ -114,6 +177,7 @@ func TestShutdownKeepsLockUntilJobReturns(t *testing.T) {
 		{"Gocron", "report", Gocron},
 		{"Elected", "scheduler", Elected},
 		{"Cron", "leader/cron", cron},
+		{"CronWithLocks", "report", cronWithLocks},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
