@@ -41,6 +41,10 @@ type Option func(*Table)
 // WithTable sets the name of the table, optionally with a schema as in "billing.fences". The default is
 // "redlock_fences". The name is not quoted, so it must not be a reserved word.
 //
+// On PostgreSQL, include the schema unless each search path has its own data, as with a schema per tenant. Otherwise,
+// a role that has its own schema gets a second table from [Table.Create], and its checks miss the tokens of other
+// roles. The same applies to MySQL connections with different default databases.
+//
 // A row is identified by the lock name alone, without the Locker's key prefix or namespace. Applications that share a
 // database but have different prefixes, namespaces or nodes must use separate tables, because their tokens are
 // unrelated.
@@ -99,22 +103,36 @@ func (t *Table) Schema() string {
 }
 
 // Create creates the table if it does not exist. Any number of processes can call it concurrently, and on every
-// startup. It requires permission to create tables even if the table exists, so do not call it if a migration has
-// created the table.
+// startup. If the table exists, Create needs only the SELECT privilege on it.
+//
+// On PostgreSQL, a name without a schema refers to the first schema of the search path, even if a later schema has a
+// table of that name. See [WithTable].
 func (t *Table) Create(ctx context.Context) error {
 	if t.db == nil {
 		return errNoDatabase
 	}
 	_, err := t.db.ExecContext(ctx, t.Schema())
-	if err != nil {
-		// Despite IF NOT EXISTS, PostgreSQL fails the statement if another session creates the table concurrently. It
-		// does so only after that session has committed, so a second attempt finds the table.
-		_, err = t.db.ExecContext(ctx, t.Schema())
-	}
-	if err != nil {
+	// Despite IF NOT EXISTS, the statement fails without permission to create tables. PostgreSQL also fails it if
+	// another session creates the table concurrently, but only after that session has committed.
+	if err != nil && !t.exists(ctx) {
 		return fmt.Errorf("fence: create table %s: %w", t.name, err)
 	}
 	return nil
+}
+
+// exists reports whether the table can be read in the schema where Create would put it. A table later in the search
+// path does not count, because it may store the unrelated tokens of another tenant.
+func (t *Table) exists(ctx context.Context) bool {
+	name := t.name
+	if t.dialect == PostgreSQL && !strings.Contains(name, ".") {
+		var schema string
+		if err := t.db.QueryRowContext(ctx, "SELECT quote_ident(current_schema())").Scan(&schema); err != nil {
+			return false
+		}
+		name = schema + "." + name
+	}
+	_, err := t.db.ExecContext(ctx, "SELECT token FROM "+name+" WHERE 1 = 0")
+	return err == nil
 }
 
 var errNoDatabase = configError("Tx and Create require a database: pass a *sql.DB to New")

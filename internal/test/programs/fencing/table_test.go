@@ -84,14 +84,45 @@ func TestTableCanBePublished(t *testing.T) {
 	require.NoError(t, fences.Tx(t.Context(), newerHolder, doNothing))
 }
 
-func TestCheckNeedsOnlyTheDocumentedPrivileges(t *testing.T) {
-	db := postgres.newDatabase(t)
-	db.mustCreateFences(t)
+// mustCreateRole creates a PostgreSQL role that has only the documented privileges on a table.
+func (db database) mustCreateRole(t *testing.T, table string) string {
 	role := fmt.Sprint("application", databaseCount.Add(1))
-	db.mustExec(t, "CREATE ROLE "+role+" LOGIN", "GRANT SELECT, INSERT, UPDATE ON redlock_fences TO "+role)
-	fences, err := fence.New(db.open(t, "user="+role).DB, db.dialect)
+	db.mustExec(t,
+		"REVOKE CREATE ON SCHEMA public FROM PUBLIC", // This is the default since PostgreSQL 15.
+		"CREATE ROLE "+role+" LOGIN",
+		"GRANT SELECT, INSERT, UPDATE ON "+table+" TO "+role)
+	return role
+}
+
+func TestExistingTableNeedsOnlyTheDocumentedPrivileges(t *testing.T) {
+	db := postgres.newDatabase(t)
+	db.mustExec(t, "CREATE SCHEMA billing", "GRANT USAGE ON SCHEMA billing TO PUBLIC")
+	for _, table := range []string{"redlock_fences", "Billing.Fences"} {
+		db.mustCreateFences(t, fence.WithTable(table))
+		role := db.mustCreateRole(t, table)
+		fences := db.open(t, "user="+role).mustCreateFences(t, fence.WithTable(table))
+		require.NoError(t, fences.Tx(t.Context(), newerHolder, doNothing))
+		require.ErrorIs(t, fences.Tx(t.Context(), olderHolder, doNothing), fence.ErrStale)
+
+		db.mustExec(t, "DROP TABLE "+table)
+		require.ErrorContains(t, fences.Create(t.Context()), "create table "+table, "permission denied")
+	}
+}
+
+// A tenant must not fall back to the table in public, even if it has no permission to create its own.
+func TestCreateIgnoresATableLaterInTheSearchPath(t *testing.T) {
+	db := postgres.newDatabase(t)
+	require.NoError(t, db.mustCreateFences(t).Tx(t.Context(), newerHolder, doNothing))
+	role := db.mustCreateRole(t, "redlock_fences")
+	db.mustExec(t, `CREATE SCHEMA "Tenant-1"`, `GRANT USAGE ON SCHEMA "Tenant-1" TO `+role)
+	tenant, err := fence.New(db.open(t, "user="+role, `search_path="Tenant-1",public`).DB, db.dialect)
 	require.NoError(t, err)
-	require.NoError(t, fences.Tx(t.Context(), newerHolder, doNothing))
-	require.ErrorIs(t, fences.Tx(t.Context(), olderHolder, doNothing), fence.ErrStale)
-	require.ErrorContains(t, fences.Create(t.Context()), "create table redlock_fences", "permission denied")
+	require.ErrorContains(t, tenant.Create(t.Context()), "permission denied for schema Tenant-1")
+
+	db.mustExec(t, `GRANT CREATE ON SCHEMA "Tenant-1" TO `+role)
+	require.NoError(t, tenant.Create(t.Context()))
+	require.NoError(t, tenant.Tx(t.Context(), olderHolder, doNothing))
+
+	db.mustExec(t, `REVOKE CREATE ON SCHEMA "Tenant-1" FROM `+role)
+	require.NoError(t, tenant.Create(t.Context()))
 }
