@@ -3,8 +3,11 @@ package fence
 import (
 	"context"
 	"database/sql"
+	"database/sql/driver"
 	"errors"
 	"fmt"
+	"net"
+	"time"
 )
 
 // Tx runs fn in a transaction that is protected by the holder's fencing token. It begins the transaction, checks the
@@ -38,16 +41,17 @@ func (t *Table) Tx(ctx context.Context, holder Holder, fn func(tx *sql.Tx) error
 	}
 	defer tx.Rollback() // This has no effect after Commit.
 
+	began := time.Now()
 	err = t.checkAndRun(ctx, tx, grants, fn)
 	// A lost lock usually surfaces as a cancelled context or a closed connection, which would hide the cause.
 	if staleErr := checkHeld(grants); staleErr != nil && !errors.Is(err, ErrStale) {
 		return errors.Join(staleErr, err)
 	}
 	if err != nil {
-		return t.explainIdleTimeout(err)
+		return t.explainIdleTimeout(err, began)
 	}
 	if err := tx.Commit(); err != nil {
-		return fmt.Errorf("fence: commit: %w", t.explainIdleTimeout(err))
+		return fmt.Errorf("fence: commit: %w", t.explainIdleTimeout(err, began))
 	}
 	return nil
 }
@@ -59,13 +63,28 @@ type sqlStateError interface {
 }
 
 // explainIdleTimeout adds the origin of the idle timeout to its error, since the server's configuration does not show it.
-func (t *Table) explainIdleTimeout(err error) error {
-	const idleInTransactionTimeout = "25P03"
-	serverErr, isServerErr := errors.AsType[sqlStateError](err)
-	if !isServerErr || serverErr.SQLState() != idleInTransactionTimeout || t.idleTimeout == 0 {
+func (t *Table) explainIdleTimeout(err error, began time.Time) error {
+	if t.dialect != PostgreSQL || t.idleTimeout == 0 {
 		return err
 	}
-	return fmt.Errorf("%w: Tx allows %v between two statements, which fence.WithIdleTimeout can raise", err, t.idleTimeout)
+	const idleInTransactionTimeout = "25P03"
+	const advice = "Tx allows %v between two statements, which fence.WithIdleTimeout can raise"
+	serverErr, isServerErr := errors.AsType[sqlStateError](err)
+	if isServerErr && serverErr.SQLState() == idleInTransactionTimeout {
+		return fmt.Errorf("%w: "+advice, err, t.idleTimeout)
+	}
+	// lib/pq reports only that the connection is broken, so a timeout looks the same as a server that has shut down.
+	if isConnectionError(err) && time.Since(began) >= t.idleTimeout {
+		return fmt.Errorf("%w: the transaction may have been idle for too long: "+advice, err, t.idleTimeout)
+	}
+	return err
+}
+
+// isConnectionError matches both of lib/pq's errors for a closed connection. Which one it returns depends on whether it
+// reads the server's last message before the connection is reset.
+func isConnectionError(err error) bool {
+	_, isNetworkErr := errors.AsType[*net.OpError](err)
+	return isNetworkErr || errors.Is(err, driver.ErrBadConn)
 }
 
 // checkAndRun executes the statements of Tx that precede the commit.

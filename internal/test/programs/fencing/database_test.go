@@ -81,6 +81,12 @@ func (db database) open(t testing.TB, parameters ...string) database {
 	return db
 }
 
+// withLibPQ returns the same PostgreSQL database with a pool that uses lib/pq instead of pgx.
+func (db database) withLibPQ(t testing.TB) database {
+	db.driver = "postgres"
+	return db.open(t)
+}
+
 func (db database) withAccount(t testing.TB) database {
 	db.mustExec(t, "CREATE TABLE account (id INT PRIMARY KEY, balance BIGINT NOT NULL)", "INSERT INTO account VALUES (1, 0)")
 	return db

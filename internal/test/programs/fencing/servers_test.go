@@ -18,6 +18,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 	_ "github.com/jackc/pgx/v5/stdlib"
+	_ "github.com/lib/pq"
 	"github.com/redis/go-redis/v9/logging"
 
 	"github.com/quorumlock/redlock/fence"

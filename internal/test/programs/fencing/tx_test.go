@@ -5,8 +5,13 @@ package fencing_test
 import (
 	"context"
 	"database/sql"
+	"database/sql/driver"
 	"errors"
 	"math"
+	"net"
+	"strings"
+	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -180,4 +185,51 @@ func TestSuspendedTxDoesNotBlockItsSuccessor(t *testing.T) {
 	})
 	require.ErrorContains(t, err, "25P03", "allows 1s", "WithIdleTimeout")
 	db.requireBalance(t, 100)
+}
+
+// lib/pq reports the idle timeout only as a broken connection, from either the next statement or the commit.
+func TestIdleTimeoutIsExplainedWithLibPQ(t *testing.T) {
+	for name, resume := range map[string]func(*sql.Tx) error{"statement": deposit, "commit": doNothing} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			db := postgres.newDatabase(t).withLibPQ(t)
+			err := db.mustCreateFences(t, fence.WithIdleTimeout(time.Second)).Tx(t.Context(), olderHolder, func(tx *sql.Tx) error {
+				require.NoError(t, db.mustCreateFences(t).Tx(boundedContext(t), newerHolder, doNothing))
+				return resume(tx)
+			})
+			require.ErrorContains(t, err, "may have been idle", "allows 1s", "WithIdleTimeout")
+		})
+	}
+}
+
+// Tx mentions the idle timeout only for a connection error, and only if it set a timeout that can have expired.
+func TestIdleTimeoutIsMentionedOnlyIfItIsAPossibleCause(t *testing.T) {
+	const short = 500 * time.Millisecond
+	server, file := postgres.newDatabase(t), newSQLite(t)
+	var cases sync.WaitGroup
+	defer cases.Wait()
+	for name, c := range map[string]struct {
+		db          database
+		timeout     time.Duration
+		err         error
+		isMentioned bool
+	}{
+		"bad connection": {server, short, driver.ErrBadConn, true},
+		"reset":          {server, short, &net.OpError{Op: "read", Err: syscall.ECONNRESET}, true},
+		"other error":    {server, short, sql.ErrNoRows, false},
+		"too early":      {server, time.Hour, driver.ErrBadConn, false},
+		"no timeout":     {server, 0, driver.ErrBadConn, false},
+		"other database": {file, short, driver.ErrBadConn, false},
+	} {
+		fences := c.db.mustCreateFences(t, fence.WithIdleTimeout(c.timeout))
+		cases.Go(func() {
+			err := fences.Tx(t.Context(), fence.Remote(name, newerToken), func(*sql.Tx) error {
+				time.Sleep(short)
+				return c.err
+			})
+			if !errors.Is(err, c.err) || strings.Contains(err.Error(), "WithIdleTimeout") != c.isMentioned {
+				t.Errorf("%s: got %v, want the timeout to be mentioned = %t", name, err, c.isMentioned)
+			}
+		})
+	}
 }
