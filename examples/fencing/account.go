@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"database/sql"
+	"errors"
 
 	"github.com/quorumlock/redlock/fence"
 )
@@ -11,7 +12,7 @@ const schema = `
 	CREATE TABLE account (id INTEGER PRIMARY KEY, balance INTEGER NOT NULL);
 	INSERT INTO account VALUES (1, 0), (2, 0)`
 
-// account is a row in a SQL database.
+// account is a row in a SQL database. An account without a row has a balance of 0.
 type account struct {
 	fences *fence.Table
 	id     int
@@ -22,7 +23,12 @@ type account struct {
 func (a account) update(ctx context.Context, lock fence.Holder, compute func(balance int) (int, error)) error {
 	var balance int
 	err := a.fences.Tx(ctx, lock, func(tx *sql.Tx) error {
-		return tx.QueryRowContext(ctx, `SELECT balance FROM account WHERE id = $1`, a.id).Scan(&balance)
+		err := tx.QueryRowContext(ctx, `SELECT balance FROM account WHERE id = $1`, a.id).Scan(&balance)
+		if errors.Is(err, sql.ErrNoRows) {
+			// Returning the error would roll back the token check, and a previous holder could still insert the row.
+			return nil
+		}
+		return err
 	})
 	if err != nil {
 		return err
@@ -32,7 +38,8 @@ func (a account) update(ctx context.Context, lock fence.Holder, compute func(bal
 		return err
 	}
 	return a.fences.Tx(ctx, lock, func(tx *sql.Tx) error {
-		_, err := tx.ExecContext(ctx, `UPDATE account SET balance = $1 WHERE id = $2`, balance, a.id)
+		const upsert = `INSERT INTO account (id, balance) VALUES ($1, $2) ON CONFLICT (id) DO UPDATE SET balance = $2`
+		_, err := tx.ExecContext(ctx, upsert, a.id, balance)
 		return err
 	})
 }
