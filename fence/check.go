@@ -96,7 +96,8 @@ func (t *Table) checkGrants(grants []grant, upsert upsertFunc) error {
 			return fmt.Errorf("fence: check %.100q in %s table %s: %w", g.name, t.dialect, t.name, err)
 		}
 		if highest > int64(g.token) {
-			return fmt.Errorf("%w: %.100q: token %d is below %d", ErrStale, g.name, g.token, highest)
+			return fmt.Errorf("%w: %.100q: token %d is below %d (if new holders fail too,"+
+				" see docs/reference.md#valid-holders-that-receive-errstale)", ErrStale, g.name, g.token, highest)
 		}
 	}
 	return nil

@@ -47,7 +47,7 @@ func referenceStatement(t *testing.T, dialect fence.Dialect, verb string) string
 
 // A new SQL block in the manual needs a test in this package.
 func TestEverySQLBlockIsAccountedFor(t *testing.T) {
-	tested := map[string]int{"docs/guide.md": 2, "docs/reference.md": 2, "docs/upgrading.md": 1}
+	tested := map[string]int{"docs/guide.md": 2, "docs/reference.md": 3, "docs/upgrading.md": 1}
 	pages, err := filepath.Glob(repositoryRoot + "/docs/*.md")
 	require.NoError(t, err)
 	for _, page := range pages {
@@ -100,6 +100,27 @@ func TestDeletionAtReadCommittedDoesNotBlockHolders(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, fences.Tx(ctx, newerHolder, doNothing))
 		require.NoError(t, fences.Tx(ctx, fence.Remote("new", newerToken), doNothing))
+	})
+}
+
+// The error links to the statement that finds a name's row, and deleting that row admits valid holders again.
+func TestDocumentedRemedyForALockedOutHolder(t *testing.T) {
+	forEachDatabase(t, func(t *testing.T, db database) {
+		ctx, fences := t.Context(), db.mustCreateFences(t)
+		for _, name := range []string{"orders/42", "orders/43"} {
+			require.NoError(t, fences.Tx(ctx, fence.Remote(name, newerToken), doNothing))
+		}
+		valid := fence.Remote("orders/42", 1)
+		require.ErrorContains(t, fences.Tx(ctx, valid, doNothing), "docs/reference.md#valid-holders-that-receive-errstale")
+
+		query := referenceStatement(t, db.dialect, "SELECT")
+		var token uint64
+		require.NoError(t, db.QueryRow(query).Scan(new(any), &token, new(any)))
+		require.Equal(t, "the stored token", token, newerToken)
+
+		db.mustExec(t, strings.Replace(query, "SELECT *", "DELETE", 1))
+		require.NoError(t, fences.Tx(ctx, valid, doNothing))
+		require.ErrorIs(t, fences.Tx(ctx, fence.Remote("orders/43", 1), doNothing), fence.ErrStale)
 	})
 }
 
