@@ -45,9 +45,15 @@ func referenceStatement(t *testing.T, dialect fence.Dialect, verb string) string
 	return mustQuote(t, "docs/reference.md", fmt.Sprintf("-- %s\n(%s [^;]*);", dialect, verb))[0]
 }
 
+// deletionStatements returns the statements of the reference page's block that deletes a dialect's old rows.
+func deletionStatements(t *testing.T, dialect fence.Dialect) []string {
+	block := mustQuote(t, "docs/reference.md", fmt.Sprintf("```sql\n-- %s\n([^`]*DELETE [^`]*);\n```", dialect))[0]
+	return strings.Split(block, ";\n")
+}
+
 // A new SQL block in the manual needs a test in this package.
 func TestEverySQLBlockIsAccountedFor(t *testing.T) {
-	tested := map[string]int{"docs/guide.md": 2, "docs/reference.md": 3, "docs/upgrading.md": 1}
+	tested := map[string]int{"docs/guide.md": 2, "docs/reference.md": 5, "docs/upgrading.md": 1}
 	pages, err := filepath.Glob(repositoryRoot + "/docs/*.md")
 	require.NoError(t, err)
 	for _, page := range pages {
@@ -82,25 +88,27 @@ func TestDocumentedDeletion(t *testing.T) {
 		for _, name := range []string{"used again", "new"} {
 			require.NoError(t, fences.Tx(ctx, fence.Remote(name, newerToken), doNothing))
 		}
-		db.mustExec(t, referenceStatement(t, db.dialect, "DELETE"))
+		session := db.open(t)
+		session.SetMaxOpenConns(1)
+		session.mustExec(t, deletionStatements(t, db.dialect)...)
 		for name, want := range map[string]error{"abandoned": nil, "used again": fence.ErrStale, "new": fence.ErrStale} {
 			require.ErrorIs(t, fences.Tx(ctx, fence.Remote(name, olderToken), doNothing), want)
 		}
 	})
 }
 
-func TestDeletionAtReadCommittedDoesNotBlockHolders(t *testing.T) {
-	forEachServer(t, func(t *testing.T, db database) {
-		ctx, fences := boundedContext(t), db.mustCreateFences(t)
-		require.NoError(t, fences.Tx(ctx, olderHolder, doNothing))
-		deletion, err := db.BeginTx(ctx, &sql.TxOptions{Isolation: sql.LevelReadCommitted})
-		require.NoError(t, err)
-		defer deletion.Rollback()
-		_, err = deletion.Exec(referenceStatement(t, db.dialect, "DELETE"))
-		require.NoError(t, err)
-		require.NoError(t, fences.Tx(ctx, newerHolder, doNothing))
-		require.NoError(t, fences.Tx(ctx, fence.Remote("new", newerToken), doNothing))
-	})
+// Holders can commit after each statement of MySQL's block, including while the deletion still has its locks.
+func TestDocumentedDeletionDoesNotBlockHolders(t *testing.T) {
+	db := mariaDB.newDatabase(t)
+	fences := db.open(t, "innodb_lock_wait_timeout=1").mustCreateFences(t)
+	require.NoError(t, fences.Tx(t.Context(), olderHolder, doNothing))
+	db.SetMaxOpenConns(1)
+	db.mustExec(t, "SET autocommit = 0") // The locks of a quick DELETE must last long enough to be seen.
+	for _, statement := range deletionStatements(t, db.dialect) {
+		db.mustExec(t, statement)
+		require.NoError(t, fences.Tx(t.Context(), newerHolder, doNothing))
+		require.NoError(t, fences.Tx(t.Context(), fence.Remote("new after "+statement, newerToken), doNothing))
+	}
 }
 
 // The error links to the statement that finds a name's row, and deleting that row admits valid holders again.
