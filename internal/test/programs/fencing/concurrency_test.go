@@ -27,8 +27,8 @@ import (
 // runTx runs a function in a transaction under a token for accountLock. It returns fence.ErrStale for a stale token.
 type runTx func(token uint64, fn func(*sql.Tx) error) error
 
-// isRetryable reports whether the guide tells users to repeat a transaction after this error.
-func isRetryable(guide string, err error) bool {
+// isRetryable reports whether the reference page tells users to repeat a transaction after this error.
+func isRetryable(reference string, err error) bool {
 	code := "none of the codes"
 	if postgresErr, ok := errors.AsType[*pgconn.PgError](err); ok {
 		code = postgresErr.Code
@@ -39,15 +39,15 @@ func isRetryable(guide string, err error) bool {
 	if sqliteErr, ok := errors.AsType[*sqlite.Error](err); ok && sqliteErr.Code() == sqlitelib.SQLITE_BUSY {
 		code = "SQLITE_BUSY"
 	}
-	return regexp.MustCompile(`(?m)^\|.*\b` + code + `\b.*\| Call .Tx. again`).MatchString(guide)
+	return regexp.MustCompile(`(?m)^\|.*\b` + code + `\b.*\| Call .Tx. again`).MatchString(reference)
 }
 
-// withRetries follows the guide's advice on errors.
+// withRetries follows the reference page's advice on errors.
 func withRetries(t *testing.T, run runTx) runTx {
-	guide := mustReadFile(t, "docs/guide.md")
+	reference := mustReadFile(t, "docs/reference.md")
 	return func(token uint64, fn func(*sql.Tx) error) error {
 		for {
-			if err := run(token, fn); !isRetryable(guide, err) {
+			if err := run(token, fn); !isRetryable(reference, err) {
 				return err
 			}
 		}
@@ -194,7 +194,7 @@ func TestLaterNameSeesItsPreviousHolder(t *testing.T) {
 	})
 }
 
-// A lock timeout is one of the errors that the guide says to retry.
+// A lock timeout is one of the errors that the reference page says to retry.
 func TestLockTimeoutIsRetryable(t *testing.T) {
 	timeouts := map[fence.Dialect]string{fence.PostgreSQL: "lock_timeout=100ms", fence.MySQL: "innodb_lock_wait_timeout=1"}
 	forEachDatabase(t, func(t *testing.T, db database) {
@@ -203,7 +203,7 @@ func TestLockTimeoutIsRetryable(t *testing.T) {
 		previous := db.mustBegin(t)
 		require.NoError(t, fences.Check(t.Context(), previous, olderHolder))
 		err := fences.Tx(t.Context(), newerHolder, deposit)
-		require.Equal(t, fmt.Sprint(err, " is retryable"), isRetryable(mustReadFile(t, "docs/guide.md"), err), true)
+		require.Equal(t, fmt.Sprint(err, " is retryable"), isRetryable(mustReadFile(t, "docs/reference.md"), err), true)
 		require.NoError(t, previous.Commit())
 		require.NoError(t, fences.Tx(t.Context(), newerHolder, deposit))
 		db.requireBalance(t, 100)

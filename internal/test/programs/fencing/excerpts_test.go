@@ -2,7 +2,7 @@
 
 package fencing_test
 
-// The README and the guide quote the Go code in this file. Package docs checks that the quotations match.
+// The README and the manual quote the Go code in this file. Package docs checks that the quotations match.
 
 import (
 	"context"

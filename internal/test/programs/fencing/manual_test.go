@@ -53,7 +53,7 @@ func deletionStatements(t *testing.T, dialect fence.Dialect) []string {
 
 // A new SQL block in the manual needs a test in this package.
 func TestEverySQLBlockIsAccountedFor(t *testing.T) {
-	tested := map[string]int{"docs/guide.md": 2, "docs/reference.md": 5, "docs/upgrading.md": 1}
+	tested := map[string]int{"docs/reference.md": 7, "docs/upgrading.md": 1}
 	pages, err := filepath.Glob(repositoryRoot + "/docs/*.md")
 	require.NoError(t, err)
 	for _, page := range pages {
@@ -132,11 +132,11 @@ func TestDocumentedRemedyForALockedOutHolder(t *testing.T) {
 	})
 }
 
-// The guide's statement for one lock per row is as safe as package fence.
+// The reference page's statement for one lock per row is as safe as package fence.
 func TestDocumentedRowFence(t *testing.T) {
 	forEachDatabase(t, func(t *testing.T, db database) {
-		db.mustExec(t, mustQuote(t, "docs/guide.md", `(?m)^(ALTER TABLE account .*);`)...)
-		statement := mustQuote(t, "docs/guide.md", `(?m)^(UPDATE account .*);`)[0]
+		db.mustExec(t, mustQuote(t, "docs/reference.md", `(?m)^(ALTER TABLE account .*);`)...)
+		statement := mustQuote(t, "docs/reference.md", `(?m)^(UPDATE account .*);`)[0]
 		if db.dialect == fence.PostgreSQL {
 			for _, placeholder := range []string{"$1", "$2", "$3"} {
 				statement = strings.Replace(statement, "?", placeholder, 1)
