@@ -18,9 +18,9 @@ type SQLTx interface {
 }
 
 // Check checks the holder's fencing token in a transaction that the application has begun. Prefer [Table.Tx] if you
-// can. Pass a *sql.Tx or, with GORM, tx.Statement.ConnPool. For pgx, use [CheckPgx].
+// can. Pass a *sql.Tx. With GORM, pass tx.Statement.ConnPool, and with bun, pass tx.Tx. For pgx, use [CheckPgx].
 //
-// Call Check before any other statement, because a read may fix a snapshot that lacks the previous holder's writes. A
+// Call Check before any read or write, because a read may fix a snapshot that lacks the previous holder's writes. A
 // rollback undoes the check, so commit even a transaction that only reads, and do not call Check inside a savepoint or
 // nested transaction. Rolling back to a later savepoint keeps the check. Check does not limit how long the transaction
 // may be idle; see "Suspended transactions" in the package documentation.

@@ -40,14 +40,21 @@
 // # Suspended transactions
 //
 // A holder that is suspended or disconnected inside its transaction blocks the next holder until the database ends that
-// transaction. On PostgreSQL, [Table.Tx] limits the idle time to 10 s; see [WithIdleTimeout]. For Check, CheckPgx and
-// other databases, set a limit yourself. These parameters of the connection string apply it to every connection of the
-// pool:
+// transaction. On PostgreSQL, [Table.Tx] limits the idle time to 10 s; see [WithIdleTimeout]. Check and CheckPgx set no
+// limit, so run this statement before them, in the same transaction:
+//
+//	SET LOCAL idle_in_transaction_session_timeout = '10s'
+//
+// You can also set a limit for every connection of the pool, with these parameters of the connection string. MySQL and
+// MariaDB need one even if you use Tx:
 //
 //	PostgreSQL  idle_in_transaction_session_timeout=10s
 //	PostgreSQL  tcp_user_timeout=10s
 //	MariaDB     idle_transaction_timeout=10
 //	MySQL       wait_timeout=10
+//
+// PostgreSQL's parameters require a direct connection. PgBouncer rejects them, or silently drops them if they are in its
+// ignore_startup_parameters. Tx and SET LOCAL work behind PgBouncer.
 //
 // On Linux, tcp_user_timeout ends a transaction whose holder is suspended while it receives a large result. Tx does not
 // set it. MySQL's wait_timeout also closes idle connections, so set [sql.DB.SetConnMaxIdleTime] to a shorter time.

@@ -64,7 +64,7 @@ func WithIsolation(level sql.IsolationLevel) Option {
 //
 // The timeout replaces the server's idle_in_transaction_session_timeout for that transaction only. A timeout of 0
 // leaves the server's setting in effect. Other databases have no such setting for a single transaction, so the option
-// has no effect on them.
+// has no effect on them. It does not apply to [Table.Check] or [CheckPgx].
 func WithIdleTimeout(timeout time.Duration) Option {
 	return func(t *Table) { t.idleTimeout = timeout }
 }

@@ -84,6 +84,21 @@ func TestCheckAfterAFailedBegin(t *testing.T) {
 	require.ErrorContains(t, fence.CheckPgx(ctx, fences, pgxTx, newerHolder), "the transaction is nil")
 }
 
+// The manual's GORM excerpt is for PostgreSQL. Other databases omit its first statement.
+func TestCheckWithGORMOnMariaDB(t *testing.T) {
+	db := mariaDB.newDatabase(t)
+	fences := db.mustCreateFences(t)
+	for _, prepareStatements := range []bool{false, true} {
+		check := func(holder fence.Holder) error {
+			return db.mustOpenGORM(t, prepareStatements).Transaction(func(tx *gorm.DB) error {
+				return fences.Check(t.Context(), tx.Statement.ConnPool, holder)
+			})
+		}
+		require.NoError(t, check(newerHolder))
+		require.ErrorIs(t, check(olderHolder), fence.ErrStale)
+	}
+}
+
 // With PrepareStmt, GORM's QueryRowContext would panic instead of reporting the missing table.
 func TestCheckWithGORMReportsAMissingTable(t *testing.T) {
 	forEachServer(t, func(t *testing.T, db database) {

@@ -87,6 +87,15 @@ func (db database) withLibPQ(t testing.TB) database {
 	return db.open(t)
 }
 
+// behindPgBouncer returns the same PostgreSQL database with a pool that connects through PgBouncer.
+func (db database) behindPgBouncer(t testing.TB) database {
+	t.Helper()
+	pgBouncer.requireRunning(t)
+	db.dsn = strings.Replace(db.dsn, postgres.addr, pgBouncer.addr, 1)
+	db.dsn += "&default_query_exec_mode=exec" // Before version 1.21, PgBouncer cannot pool prepared statements.
+	return db.open(t)
+}
+
 func (db database) withAccount(t testing.TB) database {
 	db.mustExec(t, "CREATE TABLE account (id INT PRIMARY KEY, balance BIGINT NOT NULL)", "INSERT INTO account VALUES (1, 0)")
 	return db

@@ -84,9 +84,15 @@ func TestSetUpExcerptSharesTheTableBetweenRoles(t *testing.T) {
 	require.ErrorIs(t, worker.fences.Tx(t.Context(), olderHolder, doNothing), fence.ErrStale)
 }
 
+// addUnderIdleTimeout changes the balance only if the transaction has the documented idle timeout.
+const addUnderIdleTimeout = addToBalance + " AND current_setting('idle_in_transaction_session_timeout') = '10s'"
+
 func shipWithGORM(ctx context.Context, orm *gorm.DB, fences *fence.Table, lock fence.Holder) error {
-	ship := func(tx *gorm.DB) error { return tx.Exec(addToBalance).Error }
+	ship := func(tx *gorm.DB) error { return tx.Exec(addUnderIdleTimeout).Error }
 	return orm.WithContext(ctx).Transaction(func(tx *gorm.DB) error {
+		if err := tx.Exec("SET LOCAL idle_in_transaction_session_timeout = '10s'").Error; err != nil {
+			return err
+		}
 		if err := fences.Check(ctx, tx.Statement.ConnPool, lock); err != nil {
 			return err
 		}
@@ -95,23 +101,24 @@ func shipWithGORM(ctx context.Context, orm *gorm.DB, fences *fence.Table, lock f
 }
 
 func TestGORMExcerpt(t *testing.T) {
-	forEachServer(t, func(t *testing.T, db database) {
-		fences := db.mustCreateFences(t)
-		for _, prepareStatements := range []bool{false, true} {
-			orm := db.mustOpenGORM(t, prepareStatements)
-			require.NoError(t, shipWithGORM(t.Context(), orm, fences, newerHolder))
-			require.ErrorIs(t, shipWithGORM(t.Context(), orm, fences, olderHolder), fence.ErrStale)
-		}
-		db.requireBalance(t, 200)
-	})
+	db := postgres.newDatabase(t)
+	fences := db.mustCreateFences(t)
+	for _, orm := range []*gorm.DB{db.mustOpenGORM(t, false), db.mustOpenGORM(t, true), db.behindPgBouncer(t).mustOpenGORM(t, false)} {
+		require.NoError(t, shipWithGORM(t.Context(), orm, fences, newerHolder))
+		require.ErrorIs(t, shipWithGORM(t.Context(), orm, fences, olderHolder), fence.ErrStale)
+	}
+	db.requireBalance(t, 300)
 }
 
 func shipWithPgx(ctx context.Context, pool *pgxpool.Pool, fences *fence.Table, lock fence.Holder) error {
 	ship := func(tx pgx.Tx) error {
-		_, err := tx.Exec(ctx, addToBalance)
+		_, err := tx.Exec(ctx, addUnderIdleTimeout)
 		return err
 	}
 	return pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) error {
+		if _, err := tx.Exec(ctx, "SET LOCAL idle_in_transaction_session_timeout = '10s'"); err != nil {
+			return err
+		}
 		if err := fence.CheckPgx(ctx, fences, tx, lock); err != nil {
 			return err
 		}
@@ -121,11 +128,12 @@ func shipWithPgx(ctx context.Context, pool *pgxpool.Pool, fences *fence.Table, l
 
 func TestPgxExcerpt(t *testing.T) {
 	db := postgres.newDatabase(t)
-	pool := db.mustOpenPgx(t)
-	var app application
-	require.NoError(t, app.setUp(t.Context(), stdlib.OpenDBFromPool(pool)))
-	require.NoError(t, shipWithPgx(t.Context(), pool, app.fences, newerHolder))
-	require.ErrorIs(t, shipWithPgx(t.Context(), pool, app.fences, olderHolder), fence.ErrStale)
-	require.ErrorIs(t, app.fences.Tx(t.Context(), olderHolder, deposit), fence.ErrStale)
-	db.requireBalance(t, 100)
+	for _, pool := range []*pgxpool.Pool{db.mustOpenPgx(t), db.behindPgBouncer(t).mustOpenPgx(t)} {
+		var app application
+		require.NoError(t, app.setUp(t.Context(), stdlib.OpenDBFromPool(pool)))
+		require.NoError(t, shipWithPgx(t.Context(), pool, app.fences, newerHolder))
+		require.ErrorIs(t, shipWithPgx(t.Context(), pool, app.fences, olderHolder), fence.ErrStale)
+		require.ErrorIs(t, app.fences.Tx(t.Context(), olderHolder, deposit), fence.ErrStale)
+	}
+	db.requireBalance(t, 200)
 }

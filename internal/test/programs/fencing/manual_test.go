@@ -193,6 +193,23 @@ func TestDocumentedTimeouts(t *testing.T) {
 	}
 }
 
+// PgBouncer rejects the connection parameter, but the documented statement ends the transaction of a suspended holder.
+// The test shortens the limit from 10 s to 1 s.
+func TestDocumentedTimeoutBehindPgBouncer(t *testing.T) {
+	t.Parallel()
+	db := postgres.newDatabase(t).behindPgBouncer(t)
+	require.ErrorContains(t, db.open(t, "idle_in_transaction_session_timeout=1s").Ping(), "unsupported startup parameter")
+
+	statement := mustQuote(t, "fence/doc.go", `(?m)^//\t(SET .*'10s')$`)[0]
+	fences := db.mustCreateFences(t)
+	suspended := db.mustBegin(t)
+	_, err := suspended.Exec(strings.Replace(statement, "10s", "1s", 1))
+	require.NoError(t, err)
+	require.NoError(t, fences.Check(t.Context(), suspended, olderHolder))
+	require.NoError(t, fences.Tx(boundedContext(t), newerHolder, deposit))
+	require.Equal(t, "the suspended transaction failed", suspended.Commit() != nil, true)
+}
+
 // No timeout ends a holder that is suspended during COPY, but terminating its session does.
 func TestTerminatingASuspendedCopy(t *testing.T) {
 	db := postgres.newDatabase(t)

@@ -43,6 +43,7 @@ func TestMain(m *testing.M) {
 	}
 	defer postgres.stop()
 	defer mariaDB.stop()
+	defer pgBouncer.stop()
 	m.Run()
 }
 
@@ -60,6 +61,9 @@ type server struct {
 
 	// dsnFormat takes the address and the name of a database. Its result ends with a parameter, so more can be appended.
 	dsnFormat string
+
+	// config returns the contents of configFile. It is nil if the server needs no such file.
+	config func(port string) string
 
 	// commands returns the commands that prepare a directory and run the server. The last one is the server.
 	commands func(program, dir, port string) [][]string
@@ -106,6 +110,33 @@ var mariaDB = &server{
 	},
 }
 
+// configFile is the name of a server's configuration file in its directory.
+const configFile = "config.ini"
+
+// pgBouncer pools the transactions of all databases on postgres, which must already be running.
+var pgBouncer = &server{
+	name:            "pgbouncer",
+	debianPackage:   "pgbouncer",
+	dialect:         fence.PostgreSQL,
+	driver:          "pgx",
+	programPatterns: []string{"/usr/sbin/pgbouncer", "/usr/bin/pgbouncer"},
+	dsnFormat:       postgres.dsnFormat,
+	stopSignal:      syscall.SIGKILL,
+	config: func(port string) string {
+		_, postgresPort, _ := net.SplitHostPort(postgres.addr)
+		return fmt.Sprintf(`[databases]
+* = host=127.0.0.1 port=%s user=postgres
+[pgbouncer]
+listen_addr = 127.0.0.1
+listen_port = %s
+unix_socket_dir =
+auth_type = any
+pool_mode = transaction
+`, postgresPort, port)
+	},
+	commands: func(program, _, _ string) [][]string { return [][]string{{program, configFile}} },
+}
+
 // requireRunning starts the server unless it is running, and skips the test if the server is not installed.
 func (s *server) requireRunning(t testing.TB) {
 	t.Helper()
@@ -138,6 +169,11 @@ func (s *server) start(program string) error {
 	}
 	if os.Geteuid() == 0 {
 		if err := os.Chown(s.dir, nobody, nobody); err != nil {
+			return err
+		}
+	}
+	if s.config != nil {
+		if err := os.WriteFile(filepath.Join(s.dir, configFile), []byte(s.config(port)), 0o644); err != nil {
 			return err
 		}
 	}
