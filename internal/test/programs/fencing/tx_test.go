@@ -189,6 +189,7 @@ func TestSuspendedTxDoesNotBlockItsSuccessor(t *testing.T) {
 
 // lib/pq reports the idle timeout only as a broken connection, from either the next statement or the commit.
 func TestIdleTimeoutIsExplainedWithLibPQ(t *testing.T) {
+	t.Parallel()
 	for name, resume := range map[string]func(*sql.Tx) error{"statement": deposit, "commit": doNothing} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -204,7 +205,8 @@ func TestIdleTimeoutIsExplainedWithLibPQ(t *testing.T) {
 
 // Tx mentions the idle timeout only for a connection error, and only if it set a timeout that can have expired.
 func TestIdleTimeoutIsMentionedOnlyIfItIsAPossibleCause(t *testing.T) {
-	const short = 500 * time.Millisecond
+	t.Parallel()
+	const short = time.Second
 	server, file := postgres.newDatabase(t), newSQLite(t)
 	var cases sync.WaitGroup
 	defer cases.Wait()
