@@ -126,3 +126,13 @@ func TestCreateIgnoresATableLaterInTheSearchPath(t *testing.T) {
 	db.mustExec(t, `REVOKE CREATE ON SCHEMA "Tenant-1" FROM `+role)
 	require.NoError(t, tenant.Create(t.Context()))
 }
+
+// The MariaDB server checks no privileges, so a read-only session stands in for a user that may not create tables.
+func TestCreateAcceptsAnExistingTableOnMariaDB(t *testing.T) {
+	db := mariaDB.newDatabase(t)
+	fences, err := fence.New(db.open(t, "tx_read_only=1").DB, db.dialect)
+	require.NoError(t, err)
+	require.ErrorContains(t, fences.Create(t.Context()), "READ ONLY")
+	db.mustCreateFences(t)
+	require.NoError(t, fences.Create(t.Context()))
+}
