@@ -18,9 +18,9 @@ type SQLTx interface {
 }
 
 // Check checks the holder's fencing token in a transaction that the application has begun. Prefer [Table.Tx] if you
-// can. Pass a *sql.Tx or, with GORM, tx.Statement.ConnPool. For pgx, use [CheckPgx].
+// can. Pass a *sql.Tx. With GORM, pass tx.Statement.ConnPool, and with bun, pass tx.Tx. For pgx, use [CheckPgx].
 //
-// Call Check before any other statement, because a read may fix a snapshot that lacks the previous holder's writes. A
+// Call Check before any read or write, because a read may fix a snapshot that lacks the previous holder's writes. A
 // rollback undoes the check, so commit even a transaction that only reads, and do not call Check inside a savepoint or
 // nested transaction. Rolling back to a later savepoint keeps the check. Check does not limit how long the transaction
 // may be idle; see "Suspended transactions" in the package documentation.
@@ -96,7 +96,8 @@ func (t *Table) checkGrants(grants []grant, upsert upsertFunc) error {
 			return fmt.Errorf("fence: check %.100q in %s table %s: %w", g.name, t.dialect, t.name, err)
 		}
 		if highest > int64(g.token) {
-			return fmt.Errorf("%w: %.100q: token %d is below %d", ErrStale, g.name, g.token, highest)
+			return fmt.Errorf("%w: %.100q: token %d is below %d (if new holders fail too,"+
+				" see docs/reference.md#valid-holders-that-receive-errstale)", ErrStale, g.name, g.token, highest)
 		}
 	}
 	return nil

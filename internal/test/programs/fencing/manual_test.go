@@ -45,9 +45,15 @@ func referenceStatement(t *testing.T, dialect fence.Dialect, verb string) string
 	return mustQuote(t, "docs/reference.md", fmt.Sprintf("-- %s\n(%s [^;]*);", dialect, verb))[0]
 }
 
+// deletionStatements returns the statements of the reference page's block that deletes a dialect's old rows.
+func deletionStatements(t *testing.T, dialect fence.Dialect) []string {
+	block := mustQuote(t, "docs/reference.md", fmt.Sprintf("```sql\n-- %s\n([^`]*DELETE [^`]*);\n```", dialect))[0]
+	return strings.Split(block, ";\n")
+}
+
 // A new SQL block in the manual needs a test in this package.
 func TestEverySQLBlockIsAccountedFor(t *testing.T) {
-	tested := map[string]int{"docs/guide.md": 2, "docs/reference.md": 2, "docs/upgrading.md": 1}
+	tested := map[string]int{"docs/reference.md": 7, "docs/upgrading.md": 1}
 	pages, err := filepath.Glob(repositoryRoot + "/docs/*.md")
 	require.NoError(t, err)
 	for _, page := range pages {
@@ -82,32 +88,55 @@ func TestDocumentedDeletion(t *testing.T) {
 		for _, name := range []string{"used again", "new"} {
 			require.NoError(t, fences.Tx(ctx, fence.Remote(name, newerToken), doNothing))
 		}
-		db.mustExec(t, referenceStatement(t, db.dialect, "DELETE"))
+		session := db.open(t)
+		session.SetMaxOpenConns(1)
+		session.mustExec(t, deletionStatements(t, db.dialect)...)
 		for name, want := range map[string]error{"abandoned": nil, "used again": fence.ErrStale, "new": fence.ErrStale} {
 			require.ErrorIs(t, fences.Tx(ctx, fence.Remote(name, olderToken), doNothing), want)
 		}
 	})
 }
 
-func TestDeletionAtReadCommittedDoesNotBlockHolders(t *testing.T) {
-	forEachServer(t, func(t *testing.T, db database) {
-		ctx, fences := boundedContext(t), db.mustCreateFences(t)
-		require.NoError(t, fences.Tx(ctx, olderHolder, doNothing))
-		deletion, err := db.BeginTx(ctx, &sql.TxOptions{Isolation: sql.LevelReadCommitted})
-		require.NoError(t, err)
-		defer deletion.Rollback()
-		_, err = deletion.Exec(referenceStatement(t, db.dialect, "DELETE"))
-		require.NoError(t, err)
-		require.NoError(t, fences.Tx(ctx, newerHolder, doNothing))
-		require.NoError(t, fences.Tx(ctx, fence.Remote("new", newerToken), doNothing))
+// Holders can commit after each statement of MySQL's block, including while the deletion still has its locks.
+func TestDocumentedDeletionDoesNotBlockHolders(t *testing.T) {
+	db := mariaDB.newDatabase(t)
+	fences := db.open(t, "innodb_lock_wait_timeout=1").mustCreateFences(t)
+	require.NoError(t, fences.Tx(t.Context(), olderHolder, doNothing))
+	db.SetMaxOpenConns(1)
+	db.mustExec(t, "SET autocommit = 0") // The locks of a quick DELETE must last long enough to be seen.
+	for _, statement := range deletionStatements(t, db.dialect) {
+		db.mustExec(t, statement)
+		require.NoError(t, fences.Tx(t.Context(), newerHolder, doNothing))
+		require.NoError(t, fences.Tx(t.Context(), fence.Remote("new after "+statement, newerToken), doNothing))
+	}
+}
+
+// The error links to the statement that finds a name's row, and deleting that row admits valid holders again.
+func TestDocumentedRemedyForALockedOutHolder(t *testing.T) {
+	forEachDatabase(t, func(t *testing.T, db database) {
+		ctx, fences := t.Context(), db.mustCreateFences(t)
+		for _, name := range []string{"orders/42", "orders/43"} {
+			require.NoError(t, fences.Tx(ctx, fence.Remote(name, newerToken), doNothing))
+		}
+		valid := fence.Remote("orders/42", 1)
+		require.ErrorContains(t, fences.Tx(ctx, valid, doNothing), "docs/reference.md#valid-holders-that-receive-errstale")
+
+		query := referenceStatement(t, db.dialect, "SELECT")
+		var token uint64
+		require.NoError(t, db.QueryRow(query).Scan(new(any), &token, new(any)))
+		require.Equal(t, "the stored token", token, newerToken)
+
+		db.mustExec(t, strings.Replace(query, "SELECT *", "DELETE", 1))
+		require.NoError(t, fences.Tx(ctx, valid, doNothing))
+		require.ErrorIs(t, fences.Tx(ctx, fence.Remote("orders/43", 1), doNothing), fence.ErrStale)
 	})
 }
 
-// The guide's statement for one lock per row is as safe as package fence.
+// The reference page's statement for one lock per row is as safe as package fence.
 func TestDocumentedRowFence(t *testing.T) {
 	forEachDatabase(t, func(t *testing.T, db database) {
-		db.mustExec(t, mustQuote(t, "docs/guide.md", `(?m)^(ALTER TABLE account .*);`)...)
-		statement := mustQuote(t, "docs/guide.md", `(?m)^(UPDATE account .*);`)[0]
+		db.mustExec(t, mustQuote(t, "docs/reference.md", `(?m)^(ALTER TABLE account .*);`)...)
+		statement := mustQuote(t, "docs/reference.md", `(?m)^(UPDATE account .*);`)[0]
 		if db.dialect == fence.PostgreSQL {
 			for _, placeholder := range []string{"$1", "$2", "$3"} {
 				statement = strings.Replace(statement, "?", placeholder, 1)
@@ -162,6 +191,23 @@ func TestDocumentedTimeouts(t *testing.T) {
 			require.Equal(t, "the suspended transaction failed", suspended.Commit() != nil, true)
 		})
 	}
+}
+
+// PgBouncer rejects the connection parameter, but the documented statement ends the transaction of a suspended holder.
+// The test shortens the limit from 10 s to 1 s.
+func TestDocumentedTimeoutBehindPgBouncer(t *testing.T) {
+	t.Parallel()
+	db := postgres.newDatabase(t).behindPgBouncer(t)
+	require.ErrorContains(t, db.open(t, "idle_in_transaction_session_timeout=1s").Ping(), "unsupported startup parameter")
+
+	statement := mustQuote(t, "fence/doc.go", `(?m)^//\t(SET .*'10s')$`)[0]
+	fences := db.mustCreateFences(t)
+	suspended := db.mustBegin(t)
+	_, err := suspended.Exec(strings.Replace(statement, "10s", "1s", 1))
+	require.NoError(t, err)
+	require.NoError(t, fences.Check(t.Context(), suspended, olderHolder))
+	require.NoError(t, fences.Tx(boundedContext(t), newerHolder, deposit))
+	require.Equal(t, "the suspended transaction failed", suspended.Commit() != nil, true)
 }
 
 // No timeout ends a holder that is suspended during COPY, but terminating its session does.
