@@ -3,7 +3,7 @@
 #   PASSWORD=$(openssl rand -hex 32)
 #   kubectl create secret generic redlock --from-literal=password="$PASSWORD" --from-literal=users.acl="
 #   user default on nopass resetkeys resetchannels -@all +ping
-#   user locks on #$(printf %s "$PASSWORD" | sha256sum | cut -d' ' -f1) ~lock:* ~redlock:* &redlock:* +info +eval +evalsha +set +get +del +pttl +pexpire +time +zadd +zscore +zrevrange +zrangebyscore +zrem +exists +scan +publish +subscribe
+#   user locks on #$(printf %s "$PASSWORD" | sha256sum | cut -d' ' -f1) resetchannels ~lock:* ~redlock:* &redlock:* +info +eval +evalsha +set +get +del +pttl +pexpire +time +zadd +zscore +zrevrange +zrangebyscore +zrem +exists +scan +publish +subscribe
 #   "
 #   kubectl apply -f docker/kubernetes.yaml
 #

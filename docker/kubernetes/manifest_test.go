@@ -154,6 +154,8 @@ func TestServerEnforcesACL(t *testing.T) {
 	for _, arg := range mustReadManifest(t).masters.Spec.Template.Spec.Containers[0].Args {
 		cmd.Args = append(cmd.Args, strings.NewReplacer("/data", dir, "/etc/redis", dir).Replace(arg))
 	}
+	// The ACL file must also load with the default of Redis 6.2, where a new user has access to all channels.
+	cmd.Args = append(cmd.Args, "--acl-pubsub-default", "allchannels")
 	cmd.Args = append(cmd.Args, "--bind", "127.0.0.1", "--port", strings.TrimPrefix(addr, "127.0.0.1:"))
 	require.NoError(t, cmd.Start())
 	t.Cleanup(func() {
@@ -188,7 +190,7 @@ func TestServerEnforcesACL(t *testing.T) {
 func TestPermissionsMatchDocs(t *testing.T) {
 	docs, err := os.ReadFile("../../docs/servers.md")
 	require.NoError(t, err)
-	permissions := regexp.MustCompile(`~lock:\* .*\+\w+`).FindString(string(docs))
+	permissions := regexp.MustCompile(`resetchannels ~lock:\* .*\+\w+`).FindString(string(docs))
 	if permissions == "" || !strings.HasSuffix(mustReadACLFile(t, "x"), " "+permissions+"\n") {
 		t.Errorf("the user is not given exactly %q", permissions)
 	}

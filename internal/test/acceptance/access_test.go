@@ -40,7 +40,7 @@ const (
 // cluster, whose patterns begin with a hash tag, and the Kubernetes manifest have their own tests.
 func TestDocumentedPermissions(t *testing.T) {
 	text, err := os.ReadFile("../../../docs/servers.md")
-	lines := regexp.MustCompile(`(?m)^ACL SETUSER \S+ on >\S+ (~[^{].*)$`).FindAllStringSubmatch(string(text), -1)
+	lines := regexp.MustCompile(`(?m)^ACL SETUSER \S+ on >\S+ resetchannels (~[^{].*)$`).FindAllStringSubmatch(string(text), -1)
 	if len(lines) != 1 || lines[0][1] != leastPrivilege {
 		t.Errorf("docs/servers.md grants %q, want %q: %v", lines, leastPrivilege, err)
 	}
@@ -50,13 +50,40 @@ func TestDocumentedPermissions(t *testing.T) {
 	}
 }
 
+// A new user has access to all channels on Redis 6.2, and on later versions with this setting. Such a server rejects a
+// channel pattern unless resetchannels precedes it.
+func TestDocumentedPermissionsReplaceAccessToAllChannels(t *testing.T) {
+	t.Parallel()
+	redlocktest.RequireServer(t)
+	fleet := redlocktest.New(t, 1, redlocktest.Processes(), redlocktest.Args("--acl-pubsub-default", "allchannels"))
+	admin := fleet.Node(0).Client()
+	text, err := os.ReadFile("../../../docs/servers.md")
+	require.NoError(t, err)
+	lines := regexp.MustCompile(`(?m)^ACL SETUSER locks .*`).FindAllString(string(text), -1)
+	require.Equal(t, "documented rules", len(lines), 2)
+	for _, line := range lines {
+		if strings.Contains(redlocktest.ServerVersion(), "v=6.") {
+			// The manual gives this adjustment for a cluster older than Redis 7.
+			line = strings.Replace(line, "+spublish +ssubscribe", "+publish +subscribe", 1)
+		}
+		require.NoError(t, admin.Do(t.Context(), splitCommand(line)...).Err())
+		users, err := admin.ACLList(t.Context()).Result()
+		require.NoError(t, err)
+		pattern := regexp.MustCompile(`&\S+`).FindString(line)
+		if !strings.Contains(strings.Join(users, "\n"), " "+pattern+" ") {
+			t.Errorf("no user has the channel pattern %q: %q", pattern, users)
+		}
+		require.NoError(t, admin.ACLDelUser(t.Context(), "locks").Err())
+	}
+}
+
 // addUserWithout creates a user that has the rules in leastPrivilege except the omitted ones. It returns the URLs of
 // the nodes with that user's credentials.
 func (t *fixture) addUserWithout(user string, omitted ...string) []string {
 	rules := slices.DeleteFunc(strings.Fields(leastPrivilege), func(rule string) bool {
 		return slices.Contains(omitted, rule)
 	})
-	t.runCommandOnAll(t.Nodes(), splitCommand("ACL SETUSER "+user+" reset on >secret "+strings.Join(rules, " "))...)
+	t.runCommandOnAll(t.Nodes(), splitCommand("ACL SETUSER "+user+" reset on >secret resetchannels "+strings.Join(rules, " "))...)
 	return t.urlsWithCredentials(user + ":secret@")
 }
 

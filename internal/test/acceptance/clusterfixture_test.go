@@ -107,7 +107,7 @@ func (t *clusterFixture) addDocumentedUser(change *strings.Replacer) (url string
 	t.Helper()
 	docs, err := os.ReadFile("../../../docs/servers.md")
 	require.NoError(t, err)
-	line := regexp.MustCompile(`ACL SETUSER locks \S+ \S+ ~\{.*`).FindString(string(docs))
+	line := regexp.MustCompile(`ACL SETUSER locks \S+ \S+ resetchannels ~\{.*`).FindString(string(docs))
 	if change != nil {
 		line = change.Replace(line)
 	}
