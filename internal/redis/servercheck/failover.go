@@ -26,7 +26,7 @@ func FailoverLag(ctx context.Context, conn driver.Conn) (time.Duration, error) {
 			"+config|get): %w", err)
 	}
 	const advice = "set min-replicas-to-write to 1 or more and min-replicas-max-lag to a few seconds, " +
-		"on the master and its replicas"
+		"on the master and its replicas, which must run Redis 6.2.7 or later, or Valkey"
 	if parseConfigGetNumber(values[0]) < 1 {
 		return 0, nodeerror.UnsafeServer(
 			"this Sentinel-managed master would continue to grant locks during a network partition", advice)

@@ -52,3 +52,16 @@ func TestVerdictOnAClusterThatIsBeingCreated(t *testing.T) {
 		}
 	}
 }
+
+// A cluster stops a partitioned master by itself, so a voter needs no warning that min-replicas-to-write is ignored.
+func TestVotersDoNotRelyOnMinReplicas(t *testing.T) {
+	n := healthyNode(1, 1)
+	n.Voter = &voterReport{}
+	n.Version = "6.2.6"
+	n.hasMinReplicas = true
+	report := &fleetReport{Nodes: []*nodeReport{n}}
+	report.checkMinReplicas(n)
+	if len(report.Findings) > 0 {
+		t.Errorf("got the findings %v, want none", report.Findings)
+	}
+}

@@ -3,6 +3,7 @@ package doctorcmd
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -29,6 +30,7 @@ func (r *fleetReport) checkNode(i int) {
 	r.checkReplication(n)
 	r.checkDuplicate(n, r.Nodes[:i])
 	r.checkVersion(n)
+	r.checkMinReplicas(n)
 	r.checkMemory(n)
 	r.checkPermissions(n)
 	r.checkWitness(n)
@@ -131,6 +133,32 @@ func (r *fleetReport) checkVersion(n *nodeReport) {
 		r.addFinding(warning, n,
 			"Redis %s is older than the versions that the library is tested with. Use Redis 7 or later, or Valkey",
 			n.Version)
+	}
+}
+
+// checkMinReplicas warns if min-replicas-to-write is set on a server where it does not stop locks. The voters of a
+// cluster never rely on that setting.
+func (r *fleetReport) checkMinReplicas(n *nodeReport) {
+	if !n.hasMinReplicas || n.Voter != nil || !n.scriptsIgnoreMinReplicas() {
+		return
+	}
+	r.addFinding(warning, n, "Redis %s ignores min-replicas-to-write in scripts, so the setting does not stop a "+
+		"partitioned master from granting locks. If you rely on it, a lock can have two holders. Upgrade the master "+
+		"and all its replicas to Redis 6.2.7 or later, or Valkey", n.Version)
+}
+
+// scriptsIgnoreMinReplicas reports whether the server's version lets scripts write although min-replicas-to-write is
+// not met. Redis fixed this in 6.2.7 and 6.0.17, and never in version 5.
+func (n *nodeReport) scriptsIgnoreMinReplicas() bool {
+	var major, minor, patch int
+	_, err := fmt.Sscanf(n.Version, "%d.%d.%d", &major, &minor, &patch)
+	switch {
+	case err != nil || n.Server != "Redis":
+		return false
+	case major == 6 && minor == 0:
+		return patch < 17
+	default:
+		return slices.Compare([]int{major, minor, patch}, []int{6, 2, 7}) < 0
 	}
 }
 

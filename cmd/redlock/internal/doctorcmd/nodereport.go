@@ -78,6 +78,8 @@ type nodeReport struct {
 	// lagBySettings is the failover lag that follows from the settings of a master behind Sentinel. Only the witness
 	// guard relies on it.
 	lagBySettings time.Duration
+	// hasMinReplicas is true if min-replicas-to-write and min-replicas-max-lag are both set.
+	hasMinReplicas bool
 	// mayNotWait is true if the node is behind Sentinel and the user lacks permission to run WAIT.
 	mayNotWait bool
 	// hasPassword is true if the node's URL contains a password.

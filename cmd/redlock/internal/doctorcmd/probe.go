@@ -239,6 +239,8 @@ func (n *nodeReport) applyInfo(info string) {
 	n.RunID = fields["run_id"]
 	n.Identity = fields["master_replid"]
 	n.Replicas = servercheck.ParseReplication(info).Replicas
+	// INFO has this field only while the setting is in effect, and needs no permission for CONFIG GET.
+	n.hasMinReplicas = fields["min_slaves_good_slaves"] != ""
 	n.MaxMemory, _ = strconv.ParseInt(fields["maxmemory"], 10, 64)
 	n.UsedMemory, _ = strconv.ParseInt(fields["used_memory"], 10, 64)
 	n.EvictionPolicy = fields["maxmemory_policy"]
