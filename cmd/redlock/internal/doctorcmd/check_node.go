@@ -119,7 +119,7 @@ func (r *fleetReport) checkDuplicate(n *nodeReport, earlier []*nodeReport) {
 	}
 }
 
-// checkVersion reports an old Redis. The library's scripts need ZADD GT of Redis 6.2, and are tested with Redis 7.
+// checkVersion reports an old Redis. Fencing tokens need ZADD GT of Redis 6.2, and the library is tested with Redis 7.
 func (r *fleetReport) checkVersion(n *nodeReport) {
 	var major, minor int
 	_, err := fmt.Sscanf(n.Version, "%d.%d", &major, &minor)
@@ -128,7 +128,9 @@ func (r *fleetReport) checkVersion(n *nodeReport) {
 	}
 	switch {
 	case major < 6 || major == 6 && minor < 2:
-		r.markUnusable(n, "Redis %s is too old to run the library's scripts. Use Redis 7 or later, or Valkey", n.Version)
+		r.markUnusable(n, "Redis %s is too old for fencing tokens. Use Redis 7 or later, or Valkey. Applications "+
+			"can use Redis 5 and 6.0 with WithoutFencing, which doctor cannot check. "+
+			"See docs/servers.md#older-redis-versions", n.Version)
 	case major < 7:
 		r.addFinding(warning, n,
 			"Redis %s is older than the versions that the library is tested with. Use Redis 7 or later, or Valkey",
