@@ -129,7 +129,7 @@ func (r *fleetReport) checkVersion(n *nodeReport) {
 	switch {
 	case major < 6 || major == 6 && minor < 2:
 		r.markUnusable(n, "Redis %s is too old for fencing tokens. Use Redis 7 or later, or Valkey. Applications "+
-			"can use Redis 5 and 6.0 with WithoutFencing, which doctor cannot check. "+
+			"can use Redis 5 and 6.0 with WithoutFencing, but doctor cannot check that setup. "+
 			"See docs/servers.md#older-redis-versions", n.Version)
 	case major < 7:
 		r.addFinding(warning, n,
