@@ -26,7 +26,8 @@
 //
 // The guarantee covers only the statements of those transactions, so follow these rules:
 //
-//   - Use the same lock name and the same Table settings wherever you change the same data.
+//   - Use the same lock name and the same table wherever you change the same data. On PostgreSQL, the default table
+//     depends on the role's search path; see [WithTable].
 //   - Read the data that a write depends on in the same transaction.
 //   - If you must read in an earlier transaction, fence it with the same lock and commit it, because a rollback undoes
 //     the check. If the read finds no row, return nil instead of [sql.ErrNoRows]. Between the two transactions, the
@@ -46,7 +47,7 @@
 //	SET LOCAL idle_in_transaction_session_timeout = '10s'
 //
 // You can also set a limit for every connection of the pool, with these parameters of the connection string. MySQL and
-// MariaDB need one even if you use Tx:
+// MariaDB need such a parameter even if you use Tx:
 //
 //	PostgreSQL  idle_in_transaction_session_timeout=10s
 //	PostgreSQL  tcp_user_timeout=10s

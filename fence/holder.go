@@ -19,7 +19,8 @@ import (
 // or the lock is known to be lost or released. The transaction has been rolled back. To try again, acquire the lock
 // again and repeat the work, including its reads.
 //
-// If new holders keep receiving ErrStale, the table is ahead of the nodes. The manual describes the [remedy].
+// If new holders keep receiving ErrStale, the table has a higher token than the nodes issue. The manual describes the
+// [remedy].
 //
 // [remedy]: https://github.com/quorumlock/redlock/blob/main/docs/reference.md#valid-holders-that-receive-errstale
 var ErrStale = errors.New("fence: stale lock holder")

@@ -112,8 +112,12 @@ func (t *Table) Create(ctx context.Context) error {
 		return errNoDatabase
 	}
 	_, err := t.db.ExecContext(ctx, t.Schema())
-	// Despite IF NOT EXISTS, the statement fails without permission to create tables. PostgreSQL also fails it if
-	// another session creates the table concurrently, but only after that session has committed.
+	if err != nil {
+		// Despite IF NOT EXISTS, PostgreSQL fails the statement if another session creates the table concurrently. It
+		// does so only after that session has committed, so a second attempt finds the table.
+		_, err = t.db.ExecContext(ctx, t.Schema())
+	}
+	// The statement requires permission to create tables even if the table exists.
 	if err != nil && !t.exists(ctx) {
 		return fmt.Errorf("fence: create table %s: %w", t.name, err)
 	}

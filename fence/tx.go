@@ -6,7 +6,7 @@ import (
 	"database/sql/driver"
 	"errors"
 	"fmt"
-	"net"
+	"syscall"
 	"time"
 )
 
@@ -83,8 +83,7 @@ func (t *Table) explainIdleTimeout(err error, began time.Time) error {
 // isConnectionError matches both of lib/pq's errors for a closed connection. Which one it returns depends on whether it
 // reads the server's last message before the connection is reset.
 func isConnectionError(err error) bool {
-	_, isNetworkErr := errors.AsType[*net.OpError](err)
-	return isNetworkErr || errors.Is(err, driver.ErrBadConn)
+	return errors.Is(err, driver.ErrBadConn) || errors.Is(err, syscall.ECONNRESET)
 }
 
 // checkAndRun executes the statements of Tx that precede the commit.

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/quorumlock/redlock/fence"
 	"github.com/quorumlock/redlock/internal/test/require"
@@ -107,6 +108,27 @@ func TestExistingTableNeedsOnlyTheDocumentedPrivileges(t *testing.T) {
 		db.mustExec(t, "DROP TABLE "+table)
 		require.ErrorContains(t, fences.Create(t.Context()), "create table "+table, "permission denied")
 	}
+}
+
+// The role that loses the race cannot read the table yet, because the other role has not granted that.
+func TestCreateSucceedsIfAnotherRoleWinsTheRace(t *testing.T) {
+	db := postgres.newDatabase(t)
+	role := fmt.Sprint("application", databaseCount.Add(1))
+	db.mustExec(t, "CREATE ROLE "+role+" LOGIN", "GRANT CREATE ON SCHEMA public TO "+role)
+	fences, err := fence.New(db.open(t, "user="+role).DB, db.dialect)
+	require.NoError(t, err)
+	winner := db.mustBegin(t)
+	_, err = winner.Exec(fences.Schema())
+	require.NoError(t, err)
+
+	created := make(chan error, 1)
+	go func() { created <- fences.Create(boundedContext(t)) }()
+	blockedSessions := "SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND usename = '" + role + "'"
+	for len(created) == 0 && db.mustQueryInt(t, blockedSessions) == 0 {
+		time.Sleep(10 * time.Millisecond)
+	}
+	require.NoError(t, winner.Commit())
+	require.NoError(t, <-created)
 }
 
 // A tenant must not fall back to the table in public, even if it has no permission to create its own.

@@ -218,6 +218,7 @@ func TestIdleTimeoutIsMentionedOnlyIfItIsAPossibleCause(t *testing.T) {
 	}{
 		"bad connection": {server, short, driver.ErrBadConn, true},
 		"reset":          {server, short, &net.OpError{Op: "read", Err: syscall.ECONNRESET}, true},
+		"own timeout":    {server, short, &net.OpError{Op: "dial", Err: syscall.ETIMEDOUT}, false},
 		"other error":    {server, short, sql.ErrNoRows, false},
 		"too early":      {server, time.Hour, driver.ErrBadConn, false},
 		"no timeout":     {server, 0, driver.ErrBadConn, false},
