@@ -254,8 +254,8 @@ func WithNodeNames(names ...string) Option {
 //     logged once per key, for up to 100 keys.
 //
 // Info messages report that a node has recovered or caught up after its quarantine, or that an overload has cleared.
-// They also report, once, a holder behind which calls have been waiting for 30 s, with its [Meta]. This does not apply
-// to semaphores or to the candidates in a leader election.
+// An Info message also gives the [Meta] of a holder that has kept calls waiting for 30 s, or 60 s if it is a reader.
+// This does not apply to semaphores or to the candidates in a leader election.
 //
 // Debug messages report fencing token write-backs (see [TokenWrittenBack]) and failed renewals that will be retried.
 //

@@ -166,8 +166,8 @@ func TestReadersThatTakeTurnsAreNotLogged(t *testing.T) {
 	embeddedNodes(3).run(t, func(readers *client) {
 		c, closeAndReadLog := readers.newLoggingWaiter(withoutQueues)
 		held := readers.mustLock(readers.RLock(background, "stock"))
-		result := c.startWaiting("stock", 45*sec)
-		for range 5 {
+		result := c.startWaiting("stock", 65*sec)
+		for range 7 {
 			time.Sleep(10 * sec)
 			next := readers.mustLock(readers.RLock(background, "stock"))
 			readers.unlock(held)
@@ -179,19 +179,49 @@ func TestReadersThatTakeTurnsAreNotLogged(t *testing.T) {
 	})
 }
 
-func TestStuckReaderIsLoggedAfterOneRequest(t *testing.T) {
-	embeddedNodes(3).run(t, func(other *client) {
-		c, closeAndReadLog := other.newLoggingWaiter(withQueues)
+func TestStuckReaderIsLoggedAfterTwoInspections(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
+	forEachCase(t, embeddedNodes(3), waysToWait, func(other *client, wrap nodeWrapper) {
+		c, closeAndReadLog := other.newLoggingWaiter(wrap)
 		own := c.mustLock(c.RLock(background, "stock", redlock.Meta("own")))
 		for range 5 {
 			defer other.unlock(other.mustLock(other.RLock(background, "stock", redlock.Meta("other"))))
 		}
 		c.waitInVain("stock", 29*sec)
 		c.assertEqual("inspections by a shorter call", c.broadcastCount(node.Inspect), 0)
+		time.Sleep(sec)
 		c.waitInVain("stock", 70*sec)
-		c.assertEqual("inspections", c.broadcastCount(node.Inspect), 1)
+		c.assertEqual("inspections", c.broadcastCount(node.Inspect), 2)
 		c.unlock(own)
 		c.assertEqual("log", withoutTimes(closeAndReadLog()), stuckRecord("stock", "own", true))
+	})
+}
+
+func TestSlowReaderDoesNotHideAForgottenOne(t *testing.T) {
+	embeddedNodes(1).run(t, func(other *client) {
+		forgotten := other.mustLock(other.RLock(background, "stock", redlock.Meta("forgotten")))
+		c, closeAndReadLog := other.newLoggingWaiter(withQueues)
+		slow := c.mustLock(c.RLock(background, "stock", redlock.Meta("slow")))
+		time.AfterFunc(35*sec, func() { c.unlock(slow) })
+		c.assertErrorIs(callsForLocks["multi-lock"](background, c, "stock", redlock.Wait(70*sec)), redlock.ErrHeld)
+		c.assertEqual("log", withoutTimes(closeAndReadLog()), stuckRecord("stock", "forgotten", false))
+		other.unlock(forgotten)
+	})
+}
+
+func TestStuckHolderIsLoggedIfTheLevelChangesDuringTheWait(t *testing.T) {
+	embeddedNodes(1).run(t, func(holder *client) {
+		held := holder.mustLock(holder.Lock(background, "stock"))
+		var log strings.Builder
+		var level slog.LevelVar
+		level.Set(slog.LevelWarn)
+		handler := slog.NewTextHandler(&log, &slog.HandlerOptions{Level: &level})
+		c := holder.newDirectClient(redlock.WithLogger(slog.New(handler)))
+		time.AfterFunc(40*sec, func() { level.Set(slog.LevelInfo) })
+		c.waitInVain("stock", 70*sec)
+		c.assertNoError(c.Close())
+		c.assertOccurs(log.String(), stuckMessage, 1)
+		holder.unlock(held)
 	})
 }
 

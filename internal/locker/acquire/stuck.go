@@ -30,7 +30,8 @@ func (c *call) unwatchHolders() {
 	}
 }
 
-// observeHolders passes on the replies of a call that waits by retrying. In the queues, the polls show the holders.
+// observeHolders registers a call that waits by retrying, and passes its replies to the detector. A call in the queues
+// needs only watchHolders, because the polls show the holders.
 func (c *call) observeHolders(refusal *claim.Refusal) {
 	c.watchHolders()
 	if !c.watchesHolders || refusal.Bid == nil {
@@ -39,7 +40,7 @@ func (c *call) observeHolders(refusal *claim.Refusal) {
 	for i, reply := range refusal.Bid.Tally().Replies {
 		if reply.Vote == quorum.Refused {
 			key := cmp.Or(reply.Key, refusal.Bid.Request.Key) // Only the reply about a set names its key.
-			c.Stuck.Observe(key, i, &reply, nil)
+			c.Stuck.Observe(key, i, &reply)
 		}
 	}
 }

@@ -64,15 +64,6 @@ type Lock struct {
 	Standby bool
 }
 
-// StandbyOption returns a redlock.LockOption that sets Standby. It is generic for the same reason as ApplyLockOptions.
-func StandbyOption[Option ~func(*Config), Config ~struct{ Lock }]() Option {
-	return func(config *Config) {
-		options := struct{ Lock }(*config)
-		options.Standby = true
-		*config = Config(options)
-	}
-}
-
 // ApplyLockOptions applies a list of redlock.LockOption to an empty Lock, and returns that. It is generic
 // because the options take a private type of package redlock, which this package cannot name. That type embeds
 // Lock.
@@ -87,6 +78,15 @@ func ApplyLockOptions[Config ~struct{ Lock }, Option ~func(*Config)](options []O
 		}
 	}
 	return struct{ Lock }(config).Lock
+}
+
+// StandbyOption returns a redlock.LockOption that sets Standby. It is generic for the same reason as ApplyLockOptions.
+func StandbyOption[Option ~func(*Config), Config ~struct{ Lock }]() Option {
+	return func(config *Config) {
+		options := struct{ Lock }(*config)
+		options.Standby = true
+		*config = Config(options)
+	}
 }
 
 // DisableWaiting limits the call to one attempt. The option Wait then limits only the wait for silent nodes.

@@ -2,13 +2,13 @@
 // error, because the lock is still renewed.
 //
 // The [Detector] reads the replies that waiting calls receive anyway (detector.go), and has no influence on those
-// calls. It sends a request of its own only to identify a reader that it is about to log (log.go).
+// calls. It sends requests of its own only to identify the readers of a shared lock (readers.go). Each holder is logged
+// once (log.go).
 package stuck
 
 import (
 	"context"
 	"log/slog"
-	"slices"
 	"sync"
 	"time"
 
@@ -35,24 +35,17 @@ type watch struct {
 	callCount       int
 	sightingsByNode []sighting
 
-	// reported is the blocker that was last passed to the log.
-	reported blocker
+	// checkedAt is when a holder was last passed to the log, or the readers were last inspected.
+	checkedAt time.Time
+
+	// readers is the result of the last inspection of a shared lock.
+	readers []string
 }
 
-// sighting is the blocker that a node has shown in every reply since some time.
+// sighting is the value of a lock's key that a node has shown in every reply since some time.
 type sighting struct {
-	blocker
-	since time.Time
-}
-
-// blocker identifies the holder of a lock. It is zero if the lock is free or the holder is unknown.
-type blocker struct {
-	// value is the content of the lock's key.
 	value string
-
-	// firstWriter is set only for a shared lock, whose key does not identify the readers. No reader can join while the
-	// same writer is first in the queue, so the remaining readers have held the lock all that time.
-	firstWriter string
+	since time.Time
 }
 
 // NewDetector creates the Detector for the Locker with the given ID.
@@ -64,9 +57,10 @@ func NewDetector(group *broadcast.Group, lockerID string) *Detector {
 	}
 }
 
-// Enabled reports whether the logger accepts the Detector's records. If it does not, there is no need to call Watch.
+// Enabled reports whether the Locker has a logger. If it does not, there is no need to call Watch. The logger's level
+// is not considered, because an operator may change it to investigate calls that are already waiting.
 func (d *Detector) Enabled() bool {
-	return d.group.Settings.Events.Logger.Enabled(context.Background(), slog.LevelInfo)
+	return d.group.Settings.Events.Logger.Handler() != slog.DiscardHandler
 }
 
 // Watch records that a call waits for the lock with the given key, until Unwatch.
@@ -90,67 +84,44 @@ func (d *Detector) Unwatch(key string) {
 	}
 }
 
-// Observe takes the successful reply of node i to a poll or to a request to acquire the lock with the given key.
-// ownEntries are the queue entries that the request has stored.
-func (d *Detector) Observe(key string, i int, reply *node.Reply, ownEntries []node.QueueEntry) {
-	isStuck := d.record(key, i, blockerIn(reply, ownEntries))
-	switch {
-	case !isStuck:
-	case reply.Holder == protocol.ReadersMarkerIn(d.group.Settings.Keys.Namespace):
-		go d.log.logReader(key)
-	default:
-		d.log.logHolder(key, reply.Holder)
+// Observe takes the reply of node i to a poll or to a refused request for the lock with the given key.
+func (d *Detector) Observe(key string, i int, reply *node.Reply) {
+	value := reply.Holder
+	if claim.ShowsDataKey(reply) {
+		value = "" // A data key has its own warning.
 	}
+	w := d.record(key, i, value)
+	if w == nil || !d.group.Settings.Events.Logger.Enabled(context.Background(), slog.LevelInfo) {
+		return
+	}
+	if protocol.IsReadersMarker(value) {
+		go d.checkReaders(key, w)
+		return
+	}
+	d.log.logHolder(key, value)
 }
 
-// record stores what node i has shown. It returns true once for a blocker that has lasted for the threshold.
-func (d *Detector) record(key string, i int, current blocker) (isStuck bool) {
+// record stores the value that node i has shown. If that value has blocked the lock for the threshold, record returns
+// the lock's watch, but at most once per threshold. Otherwise it returns nil.
+func (d *Detector) record(key string, i int, value string) *watch {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	w := d.watchByKey[key]
 	if w == nil {
-		return false
+		return nil
 	}
 	now := d.group.Clock.Now()
-	if w.sightingsByNode[i].blocker != current {
-		w.sightingsByNode[i] = sighting{blocker: current, since: now}
+	if w.sightingsByNode[i].value != value {
+		w.sightingsByNode[i] = sighting{value: value, since: now}
 	}
-	if current == (blocker{}) || current == w.reported || now.Sub(w.sightingsByNode[i].since) < threshold {
-		return false
+	if value == "" || now.Sub(w.sightingsByNode[i].since) < threshold || now.Sub(w.checkedAt) < threshold {
+		return nil
 	}
-	// A key that was left behind on a few nodes does not block the lock.
-	lacksBlocker := func(s *sighting) bool { return s.blocker != current }
-	if broadcast.IsMajority(w.sightingsByNode, lacksBlocker) {
-		return false
+	// A key that was left behind on a few nodes blocks nobody, because the other nodes can grant the lock.
+	lacksValue := func(s *sighting) bool { return s.value != value }
+	if broadcast.IsMajority(w.sightingsByNode, lacksValue) {
+		return nil
 	}
-	w.reported = current
-	return true
-}
-
-// blockerIn returns the blocker that a reply shows.
-func blockerIn(reply *node.Reply, ownEntries []node.QueueEntry) blocker {
-	if claim.ShowsDataKey(reply) {
-		return blocker{} // A data key has its own warning.
-	}
-	if !protocol.IsReadersMarker(reply.Holder) {
-		return blocker{value: reply.Holder}
-	}
-	first := firstWaiter(slices.Concat(ownEntries, reply.QueueEntries))
-	// A multi-lock is no proof either, because it gives way to later readers.
-	if first == "" || protocol.IsReader(first) || protocol.SetSize(first) > 0 {
-		return blocker{}
-	}
-	return blocker{value: reply.Holder, firstWriter: first}
-}
-
-// firstWaiter returns the value of the entry that is first in the queue, or "" if there is none.
-func firstWaiter(entries []node.QueueEntry) string {
-	var first node.QueueEntry
-	for _, entry := range entries {
-		isRemoval := entry.Ticket == 0
-		if !isRemoval && (first.Waiter == "" || entry.Before(first)) {
-			first = entry
-		}
-	}
-	return first.Value()
+	w.checkedAt = now
+	return w
 }

@@ -1,7 +1,6 @@
 package stuck
 
 import (
-	"context"
 	"hash/maphash"
 	"slices"
 	"sync"
@@ -15,7 +14,7 @@ const (
 	message = "redlock: calls have been waiting for the same holder for 30s"
 	helpURL = "https://github.com/quorumlock/redlock/blob/main/docs/operations.md#stuck-locks"
 
-	// maxRememberedHolders limits the memory. A holder that is forgotten is logged again if later calls wait for it.
+	// maxRememberedHolders limits the memory. A holder that is dropped from the list may be logged again.
 	maxRememberedHolders = 1000
 )
 
@@ -27,7 +26,7 @@ type holderLog struct {
 	lockerID string
 
 	mu sync.Mutex
-	// logged has a hash for each holder, the oldest first. A key itself may have 64 KiB.
+	// logged lists the holders, the oldest first. It stores hashes because a key can be 64 KiB long.
 	logged []uint64
 }
 
@@ -41,22 +40,6 @@ func (l *holderLog) logHolder(key, value string) {
 		"holder", claim.MetaOf(value),
 		"held_by_this_locker", protocol.LockerIDOf(value) == l.lockerID,
 		"help", helpURL)
-}
-
-// logReader asks the nodes for the readers of a shared lock, and logs one of them.
-func (l *holderLog) logReader(key string) {
-	t, err := l.group.Gather(context.Background(), protocol.Inspect{Key: key}.Request())
-	if err != nil {
-		return // The Locker is closed.
-	}
-	readers := t.ReadersOnMajority()
-	if len(readers) == 0 {
-		return
-	}
-	// A reader of this Locker is preferred, because it may be the caller that waits.
-	isOwn := func(reader string) bool { return protocol.LockerIDOf(reader) == l.lockerID }
-	index := max(slices.IndexFunc(readers, isOwn), 0)
-	l.logHolder(key, readers[index])
 }
 
 // remember records a holder, and reports false if it was recorded before.

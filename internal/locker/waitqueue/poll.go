@@ -76,7 +76,7 @@ func (d *Driver) poll(topic waiting.Topic, admitted bool) {
 			d.deps.Claims.WarnOfDataKey(b.Tally(), topic.Key)
 		}
 		if isLock && reply.Vote == quorum.Granted {
-			d.deps.Stuck.Observe(topic.Key, i, &reply, poll.Request.QueueEntries)
+			d.deps.Stuck.Observe(topic.Key, i, &reply)
 		}
 		if reply.Behind {
 			// The node must catch up with the others before it votes again. A request to acquire would start that,

@@ -18,6 +18,7 @@ import (
 // WaitStarted event is not enough: it reports only the first reason for a wait, which on new nodes is their quarantine.
 type dataKeyHandler struct{ monitor *progressMonitor }
 
+// Enabled rejects Info records, such as the one about a stuck holder, because exec has its own progress output.
 func (h dataKeyHandler) Enabled(_ context.Context, level slog.Level) bool {
 	return level >= slog.LevelWarn
 }
