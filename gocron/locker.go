@@ -75,8 +75,8 @@ func NewLocker(locks *redlock.Locker, hold time.Duration) (*Locker, error) {
 }
 
 // SetMaxHold stops renewing a job's lock once the job has run for d, as [redlock.MaxHold] does. The lock expires at most
-// one TTL later, so that a job that hangs runs again at its next scheduled time. gocron does not stop the earlier run,
-// so d must exceed the longest healthy run.
+// one TTL later, so that another host can run a job that hangs at its next scheduled time. gocron does not stop the
+// earlier run, so d must exceed the longest healthy run.
 //
 // By default, or if d is zero or negative, there is no limit. Call SetMaxHold before starting the scheduler.
 func (l *Locker) SetMaxHold(d time.Duration) { l.maxHold = d }

@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"log"
+	"sync"
 	"time"
 
 	"github.com/go-co-op/gocron/v2"
@@ -19,11 +20,12 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// Lead runs work on one host at a time, until ctx is cancelled.
+// Lead runs work on one host at a time, until ctx is cancelled. The work must run until its context is cancelled, and
+// stop everything before it returns.
 func Lead(ctx context.Context, locker *redlock.Locker, host string, work func(context.Context, *leader.Term) error) error {
 	return leader.New(locker, "leader/indexer", host).RunGracefully(ctx, leader.Callbacks{
 		OnStartedLeading: func(leading context.Context, term *leader.Term) {
-			err := work(leading, term) // It must block until leading is cancelled, and stop everything before it returns.
+			err := work(leading, term)
 			if leading.Err() != nil {
 				return // This host is shutting down, or has lost the lock.
 			}
@@ -42,6 +44,8 @@ type Job = func(context.Context) error
 
 // RunEvery runs job on one host at each multiple of interval, until ctx is cancelled.
 func RunEvery(ctx context.Context, locker *redlock.Locker, name string, interval time.Duration, job Job) {
+	var runs sync.WaitGroup
+	defer runs.Wait()
 	for {
 		due := time.Now().Truncate(interval).Add(interval)
 		select {
@@ -49,20 +53,27 @@ func RunEvery(ctx context.Context, locker *redlock.Locker, name string, interval
 		case <-ctx.Done():
 			return
 		}
-		if err := RunOnce(ctx, locker, name, interval, job); err != nil {
-			log.Printf("%s: %v", name, err)
-		}
+		runs.Go(func() { // A run that hangs must not stop this loop.
+			if err := RunOnce(ctx, locker, name, interval, job); err != nil {
+				log.Printf("%s: %v", name, err)
+			}
+		})
 	}
 }
 
 // RunOnce runs job unless another host has started this run, or is still busy with the previous one.
 func RunOnce(ctx context.Context, locker *redlock.Locker, name string, interval time.Duration, job Job) error {
-	err := locker.TryDo(ctx, name, func(ctx context.Context, _ *redlock.Lock) error { return job(ctx) },
-		redlock.MinHold(interval/3),      // A host whose clock lags does not repeat the run.
-		redlock.WaitForNodes(interval/3), // A quarantine delays the run instead of skipping it.
-		redlock.MaxHold(time.Hour),       // A run that hangs loses the lock. This must exceed your longest run.
+	started := false
+	run := func(ctx context.Context, _ *redlock.Lock) error {
+		started = true
+		return job(ctx)
+	}
+	err := locker.TryDo(ctx, name, run,
+		redlock.MinHold(min(interval/3, time.Minute)), // Clocks may differ by up to half of this.
+		redlock.WaitForNodes(interval/2),              // A quarantine that ends within this time only delays the run.
+		redlock.MaxHold(time.Hour),                    // A run that hangs loses the lock. This must exceed your longest run.
 	)
-	if errors.Is(err, redlock.ErrHeld) {
+	if !started && errors.Is(err, redlock.ErrHeld) {
 		return nil
 	}
 	return err
@@ -78,7 +89,15 @@ func Once(ctx context.Context, locker *redlock.Locker, report func(context.Conte
 
 // Gocron runs each go-co-op/gocron job on the first host to acquire the job's lock.
 func Gocron(ctx context.Context, locker *redlock.Locker, report func(context.Context)) error {
-	jobLocker, err := redlockgocron.NewLocker(locker, 5*time.Second) // Clocks may differ by half of this window.
+	return runGocron(ctx, locker, func(ctx context.Context) error {
+		report(ctx)
+		return nil
+	})
+}
+
+// runGocron is Gocron for a job that can fail.
+func runGocron(ctx context.Context, locker *redlock.Locker, report Job) error {
+	jobLocker, err := redlockgocron.NewLocker(locker, 5*time.Second) // Clocks may differ by up to half of this.
 	if err != nil {
 		return err
 	}
@@ -88,12 +107,15 @@ func Gocron(ctx context.Context, locker *redlock.Locker, report func(context.Con
 			log.Printf("%s skipped: %v", name, err)
 		}
 	})
-	s, err := gocron.NewScheduler(gocron.WithDistributedLocker(jobLocker), gocron.WithStopTimeout(time.Hour))
+	logFailed := gocron.AfterJobRunsWithError(func(_ uuid.UUID, name string, err error) {
+		log.Printf("%s failed: %v", name, err)
+	})
+	s, err := gocron.NewScheduler(gocron.WithDistributedLocker(jobLocker), gocron.WithStopTimeout(time.Hour),
+		gocron.WithGlobalJobOptions(gocron.WithEventListeners(logSkipped, logFailed)))
 	if err != nil {
 		return err
 	}
-	_, err = s.NewJob(gocron.CronJob("CRON_TZ=UTC * * * * *", false), gocron.NewTask(report),
-		gocron.WithName("report"), gocron.WithEventListeners(logSkipped))
+	_, err = s.NewJob(gocron.CronJob("CRON_TZ=UTC * * * * *", false), gocron.NewTask(report), gocron.WithName("report"))
 	if err == nil {
 		s.Start()
 		<-ctx.Done()

@@ -2,10 +2,11 @@ package schedulers
 
 import (
 	"context"
-	"errors"
+	"fmt"
 	"log"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -15,7 +16,8 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-var errJob = errors.New("the database is down")
+// errJob matches ErrHeld, so that it is lost if a recipe mistakes it for another host's run.
+var errJob = fmt.Errorf("the job could not lock the orders: %w", redlock.ErrHeld)
 
 // recipes has the recipes that run a job every minute.
 var recipes = map[string]func(context.Context, host, Job) error{
@@ -24,7 +26,7 @@ var recipes = map[string]func(context.Context, host, Job) error{
 		return nil
 	},
 	"CronWithLocks": func(ctx context.Context, h host, job Job) error { return CronWithLocks(ctx, h.locker, job) },
-	"Gocron":        func(ctx context.Context, h host, job Job) error { return Gocron(ctx, h.locker, logErrors(job)) },
+	"Gocron":        func(ctx context.Context, h host, job Job) error { return runGocron(ctx, h.locker, job) },
 	"Elected":       func(ctx context.Context, h host, job Job) error { return Elected(ctx, h.locker, logErrors(job)) },
 	"Cron":          func(ctx context.Context, h host, job Job) error { return Cron(ctx, h.locker, h.name, logErrors(job)) },
 }
@@ -116,6 +118,55 @@ func TestJobThatHangsRunsAgainAfterAnHour(t *testing.T) {
 	}
 }
 
+func TestRunEveryRecoversFromAHangOnItsOnlyHost(t *testing.T) {
+	simulate(t, 1, func(d *deployment) {
+		const end = 62*time.Minute + time.Second
+		requireRuns := d.schedule("RunEvery", func(minute int) error {
+			if minute == 1 {
+				d.sleepUntil(end + time.Second)
+			}
+			return nil
+		})
+		d.startHost()
+		d.sleepUntil(end)
+		requireRuns(1, 62)
+	})
+}
+
+func TestDailyJobCanBeRepeatedByHand(t *testing.T) {
+	simulate(t, 1, func(d *deployment) {
+		locker := d.fleet.Locker(d)
+		fail := func(context.Context) error { return errJob }
+		for _, start := range []time.Duration{0, 5 * time.Minute} {
+			d.sleepUntil(start)
+			require.ErrorIs(d, RunOnce(d.Context(), locker, "report", 24*time.Hour, fail), errJob)
+		}
+	})
+}
+
+// The upgrade guide recommends this intermediate step.
+func TestJobRunsOnceWhileItMovesFromALeaderToItsOwnLock(t *testing.T) {
+	simulate(t, 3, func(d *deployment) {
+		var runs atomic.Int32
+		count := func(context.Context) error {
+			runs.Add(1)
+			return nil
+		}
+		d.recipe = func(ctx context.Context, h host) error {
+			if isUpgraded := d.elapsed() > 3*time.Minute; isUpgraded {
+				return CronWithLocks(ctx, h.locker, count)
+			}
+			return Cron(ctx, h.locker, h.name, logErrors(func(ctx context.Context) error {
+				return RunOnce(ctx, h.locker, "report", time.Minute, count)
+			}))
+		}
+		d.startThreeHosts()
+		d.sleepUntil(3*time.Minute + time.Second)
+		d.deploy()
+		require.Equal(d, "runs", runs.Load(), 6)
+	})
+}
+
 func TestRestartOfTheOnlyServerDelaysARun(t *testing.T) {
 	for _, recipe := range recipesWithJobLocks {
 		t.Run(recipe, func(t *testing.T) {
@@ -169,11 +220,19 @@ func TestShutdownKeepsLockUntilJobReturns(t *testing.T) {
 			return nil
 		})
 	}
+	runEvery := func(ctx context.Context, locker *redlock.Locker, report func(context.Context)) error {
+		RunEvery(ctx, locker, "report", time.Minute, func(ctx context.Context) error {
+			report(ctx)
+			return nil
+		})
+		return nil
+	}
 	for _, test := range []struct {
 		name, lockName string
 		recipe         func(context.Context, *redlock.Locker, func(context.Context)) error
 	}{
 		{"Once", "report", Once},
+		{"RunEvery", "report", runEvery},
 		{"Gocron", "report", Gocron},
 		{"Elected", "scheduler", Elected},
 		{"Cron", "leader/cron", cron},
