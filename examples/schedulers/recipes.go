@@ -69,7 +69,7 @@ func RunOnce(ctx context.Context, locker *redlock.Locker, name string, interval 
 		return job(ctx)
 	}
 	err := locker.TryDo(ctx, name, run,
-		redlock.MinHold(min(interval/3, time.Minute)), // Clocks may differ by up to half of this.
+		redlock.MinHold(min(interval/3, time.Minute)), // Half of the MinHold is the limit for clock skew and for outages.
 		redlock.WaitForNodes(interval/2),              // A quarantine that ends within this time only delays the run.
 		redlock.MaxHold(time.Hour),                    // A run that hangs loses the lock. This must exceed your longest run.
 	)
@@ -97,7 +97,7 @@ func Gocron(ctx context.Context, locker *redlock.Locker, report func(context.Con
 
 // runGocron is Gocron for a job that can fail.
 func runGocron(ctx context.Context, locker *redlock.Locker, report Job) error {
-	jobLocker, err := redlockgocron.NewLocker(locker, 5*time.Second) // Clocks may differ by up to half of this.
+	jobLocker, err := redlockgocron.NewLocker(locker, 5*time.Second) // Clocks may differ by up to half of this window.
 	if err != nil {
 		return err
 	}

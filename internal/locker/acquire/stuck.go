@@ -12,7 +12,7 @@ import (
 // watchHolders makes the Locker log a holder that keeps the call waiting for a long time. A semaphore is left out,
 // because it has no single holder.
 func (c *call) watchHolders() {
-	if c.watchesHolders || c.semaphore != nil || c.options.Standby || !c.Stuck.Enabled() {
+	if c.watchesHolders || c.semaphore != nil || c.options.Standby || !c.Stuck.HasLogger() {
 		return
 	}
 	c.watchesHolders = true

@@ -57,9 +57,9 @@ func NewDetector(group *broadcast.Group, lockerID string) *Detector {
 	}
 }
 
-// Enabled reports whether the Locker has a logger. If it does not, there is no need to call Watch. The logger's level
+// HasLogger reports whether the Locker has a logger. If it does not, there is no need to call Watch. The logger's level
 // is not considered, because an operator may change it to investigate calls that are already waiting.
-func (d *Detector) Enabled() bool {
+func (d *Detector) HasLogger() bool {
 	return d.group.Settings.Events.Logger.Handler() != slog.DiscardHandler
 }
 

@@ -28,7 +28,7 @@ type application struct {
 }
 
 func (a *application) setUp(ctx context.Context, db *sql.DB) error {
-	// Omit WithTable for fence.MySQL (also for MariaDB) and fence.SQLite, and if each tenant has its own schema.
+	// With a schema per tenant, fence.MySQL (also for MariaDB) or fence.SQLite, omit WithTable.
 	fences, err := fence.New(db, fence.PostgreSQL, fence.WithTable("public.redlock_fences"))
 	if err != nil {
 		return err
