@@ -86,7 +86,7 @@ func (r run) checkEachCall(records []history.Record) findings {
 func (cc *callChecker) callsByName(records []history.Record) map[string][]*call {
 	calls := make(map[string][]*call)
 	for _, rec := range records {
-		c := &call{Record: rec, served: cmp.Or(rec.Granted, rec.Return), blocksUntil: cc.blocksUntil(rec)}
+		c := &call{Record: rec, served: grantTime(rec), blocksUntil: cc.blocksUntil(rec)}
 		c.Once = c.Once || rec.Kind == history.Visit
 		names := []string{rec.Name}
 		if rec.Kind == history.Try && len(rec.Names) > 0 { // Only a set that was granted has a record for each name.

@@ -37,12 +37,6 @@ type miss struct {
 // mayBeDemoted reports whether a miss can demote the call, and whether its own miss counts.
 func (c *call) mayBeDemoted() bool { return c.waits() && c.Timeout > 0 && !c.uses(fault.FairFeature) }
 
-// downgrade identifies the moment at which a client has turned its exclusive hold into a shared hold.
-type downgrade struct {
-	client int
-	at     time.Duration
-}
-
 // missesOf returns the misses among the calls for one lock, sorted by their start.
 func (cc *callChecker) missesOf(calls []*call) (misses []miss) {
 	downgrades := make(map[downgrade]*call)

@@ -1,6 +1,7 @@
 package check
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -102,12 +103,15 @@ func (r run) keyInterval(c history.Record) interval {
 	switch {
 	case c.Kind == history.Hold && (c.How == history.Crashed || c.Text != ""):
 		// The release was never sent, or did not reach all nodes.
-		return interval{c.Return, max(c.End, c.Freed) + r.keyLife + r.minHoldLeft(c)}
+		return interval{grantTime(c), max(c.End, c.Freed) + r.keyLife + r.minHoldLeft(c)}
 	case c.Kind == history.Hold:
-		return interval{c.Return, max(c.End, c.Freed) + r.minHoldLeft(c)}
+		return interval{grantTime(c), max(c.End, c.Freed) + r.minHoldLeft(c)}
 	case strings.Contains(c.Text, workload.ErrDetached.Error()):
-		// The keys of the detached lock stay until they expire.
-		return interval{c.Call, c.Return + r.keyLife}
+		// The keys of the detached lock stay until they expire. Histories from earlier versions do not show the grant.
+		return interval{cmp.Or(c.Granted, c.Call), c.Return + r.keyLife}
+	case c.Granted > 0:
+		// Detach failed, and the client released the lock.
+		return interval{c.Granted, c.Return}
 	}
 	return interval{}
 }

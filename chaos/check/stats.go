@@ -55,14 +55,15 @@ func (s *Stats) Add(o Stats) {
 
 func (r run) stats() Stats {
 	s := Stats{Tally: r.tally(), Slots: r.availability(), Recovery: make(map[fault.Kind]*Spread), Never: make(map[fault.Kind]int)}
-	holds := r.recordsOf(history.Hold)
+	// A downgrade is not an acquisition, so it neither waits nor shows that the nodes grant locks again.
+	holds := slices.DeleteFunc(r.recordsOf(history.Hold), isDowngraded)
 	slices.SortFunc(holds, func(a, b history.Record) int { return cmp.Compare(a.Call, b.Call) })
-	// firstGrant[i] is the earliest Return in holds[i:].
+	// firstGrant[i] is the earliest grant in holds[i:].
 	firstGrant := make([]time.Duration, len(holds)+1)
 	firstGrant[len(holds)] = never
 	for i, h := range slices.Backward(holds) {
-		s.Waits.Take(h.Return - h.Call)
-		firstGrant[i] = min(h.Return, firstGrant[i+1])
+		s.Waits.Take(grantTime(h) - h.Call)
+		firstGrant[i] = min(grantTime(h), firstGrant[i+1])
 	}
 	for rec, f := range r.faults {
 		next := firstGrant[sort.Search(len(holds), func(i int) bool { return holds[i].Call >= rec.Call })]

@@ -49,6 +49,8 @@ type run struct {
 	keyLife time.Duration
 	// stalls has the intervals in which the suite's process was waiting for the CPU.
 	stalls []interval
+	// writers has the exclusive holds that were downgraded; see acquisitionOf.
+	writers map[downgrade]history.Record
 	// tolerant makes the checkers accept minor timing findings; see Tolerant.
 	tolerant bool
 }
@@ -56,7 +58,10 @@ type run struct {
 // newRun parses the plan of a history. The run can be checked even if there is an error.
 func newRun(h history.Header, records []history.Record) (run, error) {
 	plan, err := fault.ParsePlayedPlan(h.Plan)
-	return run{Header: h, plan: plan, hasPlan: err == nil, records: records, keyLife: keyLife(plan), stalls: stallTimes(records)}, err
+	return run{
+		Header: h, plan: plan, hasPlan: err == nil, records: records,
+		keyLife: keyLife(plan), stalls: stallTimes(records), writers: downgradedWriters(records),
+	}, err
 }
 
 func keyLife(p fault.Plan) time.Duration { return stage.KeyTTL(p) * 11 / 10 }

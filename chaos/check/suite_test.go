@@ -155,6 +155,22 @@ func TestStats(t *testing.T) {
 	}
 }
 
+// A wait ends at the original grant, and a downgrade counts neither as a wait nor as the recovery from a fault.
+func TestStatsOfDowngradedAndResumedHolds(t *testing.T) {
+	const ms = time.Millisecond
+	h, records := mustParseHistory(t, `hold 0 1 20
+		hold 20 20 30 client=1 mode=shared
+		fault 10 40 nodes=1 : 10ms +30ms node 1 pause
+		hold 45 90 100 granted=50`)
+	s := Records(h, records, Tally{}).Stats
+	if s.Waits.N != 2 || s.Waits.Max != 5*ms {
+		t.Errorf("got %d waits of up to %v, want 2 waits of up to 5ms", s.Waits.N, s.Waits.Max)
+	}
+	if got := s.Recovery[fault.Pause].Max; got != 40*ms {
+		t.Errorf("got a recovery time of %v, want 40ms", got)
+	}
+}
+
 // After two histograms are merged, every quantile overestimates the exact value by at most one bucket width.
 func TestSpread(t *testing.T) {
 	var halves [2]Spread
