@@ -54,7 +54,8 @@ func (w *world) recordViolations(state redlock.State) {
 	defer w.mu.Unlock()
 	checkValue := func(value string, nodes []int) {
 		// If the faults of the plan can undo a release, a value on a majority is treated like a value on a minority.
-		onMajority := len(nodes) >= quorum.Majority(w.plan.Nodes) && !mayUndoReleases(w.plan)
+		mayReappear := mayUndoReleases(w.plan) || w.mayReappearFromBackup(value)
+		onMajority := len(nodes) >= quorum.Majority(w.plan.Nodes) && !mayReappear
 		if why := w.violation(state.Name, value, onMajority); why != "" {
 			w.record(history.Record{Kind: history.Leftover, Name: state.Name, Nodes: nodes, Text: why})
 		}

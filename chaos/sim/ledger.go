@@ -115,6 +115,13 @@ func (l *ledger) recordFailedResume(name string) {
 	l.unreleased = append(l.unreleased, name)
 }
 
+// wasReturned reports whether a caller has received a lease with the given value.
+func (l *ledger) wasReturned(value string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.returned[value] != neverReturned
+}
+
 // wasNotified reports whether the application has received an error that names a lock. For a permit, name is the
 // name of its slot.
 func (l *ledger) wasNotified(name string) bool {

@@ -194,6 +194,7 @@ func (m *master) endCut(f fault.Fault)   { m.cuts.count(f.Kind, -1) }
 func (m *master) takeBackup(fault.Fault) {
 	m.server.Identity = m.uniqueID(3)
 	m.backup = m.server.Data.Clone()
+	m.network.recordBackup(m.number, m.backup.LongLockValues())
 }
 
 // terminate ends the server process. Its connections break, and the batches that waited in them are dropped.

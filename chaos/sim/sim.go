@@ -121,12 +121,17 @@ type world struct {
 	// lockersOpened counts all Lockers, including those that could not connect.
 	lockersOpened int
 	lockers       []*locker
-	errs          []error
-	wg            sync.WaitGroup
+	// backups describes the latest backup of each node, by node number.
+	backups map[int]backedUpLeases
+	errs    []error
+	wg      sync.WaitGroup
 }
 
 func newWorld(p fault.Plan) *world {
-	return &world{plan: p, store: &workload.Memory{Checks: p.Fencing}, processes: make(map[int]*process), seen: make(map[string]int)}
+	return &world{
+		plan: p, store: &workload.Memory{Checks: p.Fencing},
+		processes: make(map[int]*process), seen: make(map[string]int), backups: make(map[int]backedUpLeases),
+	}
 }
 
 func (w *world) run() (h history.Header, err error) {

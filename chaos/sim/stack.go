@@ -5,6 +5,8 @@ import (
 	"errors"
 	"net"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -14,6 +16,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/procs"
 	"github.com/quorumlock/redlock/chaos/stage"
 	"github.com/quorumlock/redlock/chaos/workload"
+	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
@@ -117,11 +120,26 @@ func (s *stack) saveBackup(ctx context.Context, _ fault.Fault, number int) error
 	if !fault.Has(s.world.plan, fault.Restore) || !n.Running() {
 		return nil
 	}
-	data, err := n.Client().Eval(ctx, saveLua, nil).Slice()
+	data, saveErr := n.Client().Eval(ctx, saveLua, nil).Slice()
+	listKey := keyspace.Namespace(s.world.plan.Namespace).Qualify(keyspace.LongLocks)
+	entries, listErr := n.Client().ZRange(ctx, listKey, 0, -1).Result()
 	s.world.mu.Lock()
 	defer s.world.mu.Unlock()
 	s.backups[number-1] = data
-	return err
+	s.world.recordBackup(number, listedValues(entries))
+	return errors.Join(saveErr, listErr)
+}
+
+// listedValues returns the values of the entries in a node's list of long locks. An entry consists of the length of the
+// key, a colon, the key and the value.
+func listedValues(entries []string) (values []string) {
+	for _, entry := range entries {
+		digits, keyAndValue, _ := strings.Cut(entry, ":")
+		if keyLength, err := strconv.Atoi(digits); err == nil {
+			values = append(values, keyAndValue[keyLength:])
+		}
+	}
+	return values
 }
 
 // restoreBackup restarts a node from its last backup. No client sees the empty node, because the restore takes no

@@ -70,6 +70,14 @@ func NewData() Data {
 	}
 }
 
+// LongLockValues returns the values that are listed as long locks, in no particular order.
+func (d Data) LongLockValues() (values []string) {
+	for entry := range d.longLocks {
+		values = append(values, entry.Value)
+	}
+	return values
+}
+
 // Clone returns a deep copy of the data, as a replica or a snapshot has one.
 func (d Data) Clone() Data {
 	c := d
