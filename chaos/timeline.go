@@ -42,13 +42,5 @@ func zoomTo(mark report.Mark, ttl time.Duration) report.Window {
 
 // markOf locates a finding on the timeline.
 func markOf(found check.Finding) report.Mark {
-	mark := report.Mark{Kind: string(found.Kind), Name: found.Name, From: found.From, To: found.To, Text: found.Text}
-	if found.Kind == check.Idle || found.Kind == check.Overtaken {
-		// These findings concern the wait, which may be much shorter than the hold that follows it.
-		mark.To = mark.From
-		for _, r := range found.Records {
-			mark.To = max(mark.To, r.Return)
-		}
-	}
-	return mark
+	return report.Mark{Kind: string(found.Kind), Name: found.Name, From: found.From, To: found.To, Text: found.Text}
 }

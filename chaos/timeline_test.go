@@ -7,7 +7,6 @@ import (
 
 	"github.com/quorumlock/redlock/chaos/check"
 	"github.com/quorumlock/redlock/chaos/fault"
-	"github.com/quorumlock/redlock/chaos/history"
 	"github.com/quorumlock/redlock/chaos/report"
 )
 
@@ -37,11 +36,11 @@ func TestMildFindingsDoNotDisplaceASevereOne(t *testing.T) {
 	}
 }
 
-// The window has a margin of a quarter of the finding's length, or of one TTL around a lost lock. An overtaken waiter
-// is shown only until its call returns. For a finding without a time, the window is the first six TTLs.
+// The window has a margin of a quarter of the finding's length, or of one TTL around a lost lock. For a finding
+// without a time, the window is the first six TTLs.
 func TestTimelineZoomsToTheMostSevereFinding(t *testing.T) {
 	const s = time.Second
-	overtaken := markOf(check.Finding{Kind: check.Overtaken, From: 2 * s, To: 50 * s, Records: []history.Record{{Return: 6 * s}}})
+	overtaken := markOf(check.Finding{Kind: check.Overtaken, From: 2 * s, To: 6 * s})
 	twoHolders := markOf(check.Finding{Kind: check.DoubleGrant, From: 20*s + 123, To: 28 * s})
 	lostLock := markOf(check.Finding{Kind: check.LostLock, From: 30 * s, To: 30 * s})
 	for want, marks := range map[report.Window][]report.Mark{

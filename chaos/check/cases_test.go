@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -74,7 +75,7 @@ func mustParseRecord(t *testing.T, client int, line string) (r history.Record) {
 }
 
 // findingCounts formats the findings of the results as in "double grant x2, idle". It also fails the test if a result's
-// verdict or list of findings is inconsistent with its counts.
+// verdict or list of findings is inconsistent with its counts, or if a liveness finding is inconsistent with its text.
 func findingCounts(t *testing.T, results ...Result) string {
 	var list []string
 	for _, r := range results {
@@ -86,9 +87,43 @@ func findingCounts(t *testing.T, results ...Result) string {
 		if len(r.Findings) != kept || r.Verdict != verdict || strings.Contains(fmt.Sprint(r.Findings), "%!") {
 			t.Errorf("got %+v, want verdict %v and %d findings without formatting errors", r, verdict, kept)
 		}
+		if r.Claim == C3 {
+			for _, f := range r.Findings {
+				assertLocatedAsDescribed(t, f)
+			}
+		}
 	}
 	slices.Sort(list)
 	return strings.Join(list, ", ")
+}
+
+// These patterns match the ways in which the text of a liveness finding describes an interval.
+var (
+	startAndEnd    = regexp.MustCompile(`from (\d\S*s) to (\d\S*s)`)
+	lengthAndStart = regexp.MustCompile(`for (\d\S*s) starting at (\d\S*s)`)
+	lengthOnly     = regexp.MustCompile(`waited for (\d\S*s)`)
+)
+
+// assertLocatedAsDescribed fails the test if the text of a finding describes another interval or lock than its fields,
+// which the timeline of a report marks.
+func assertLocatedAsDescribed(t *testing.T, f Finding) {
+	parse := func(text string) time.Duration {
+		d, err := time.ParseDuration(text)
+		require.NoError(t, err)
+		return d
+	}
+	length := f.To - f.From
+	agrees := true
+	if m := startAndEnd.FindStringSubmatch(f.Text); m != nil {
+		agrees = f.From == parse(m[1]) && f.To == parse(m[2]) && slices.Contains(strings.Fields(strings.ReplaceAll(f.Text, ":", " ")), f.Name)
+	} else if m := lengthAndStart.FindStringSubmatch(f.Text); m != nil {
+		agrees = length.Round(time.Millisecond) == parse(m[1]) && f.From.Round(time.Millisecond) == parse(m[2])
+	} else if m := lengthOnly.FindStringSubmatch(f.Text); m != nil {
+		agrees = length == parse(m[1])
+	}
+	if !agrees {
+		t.Errorf("the finding marks %q from %v to %v, but says: %s", f.Name, f.From, f.To, f.Text)
+	}
 }
 
 // These are values for Header.RoundTrip, which selects the progress checks.

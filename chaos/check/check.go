@@ -132,7 +132,8 @@ type Finding struct {
 	Name string `json:"name,omitempty"`
 	// Text is a human-readable description of the finding.
 	Text string `json:"text"`
-	// From and To are the start and end of the interval covered by Records.
+	// From and To are the interval that the finding concerns. For a liveness finding (C3) whose Text describes a wait or
+	// an idle time, they are the start and end of that time. For most other findings, they span the Records.
 	From    time.Duration    `json:"from"`
 	To      time.Duration    `json:"to"`
 	Records []history.Record `json:"records,omitempty"`
@@ -183,6 +184,13 @@ func (f *findings) add(kind Kind, records []history.Record, format string, args 
 		found.Name = cmp.Or(found.Name, r.Name)
 	}
 	*f = append(*f, found)
+}
+
+// locateLast sets the interval of the most recently added finding. A finding needs this if its records span a different
+// time than its text describes. For example, the record of a waiter also covers the hold that follows the wait.
+func (f findings) locateLast(during interval) {
+	last := &f[len(f)-1]
+	last.From, last.To = during.from, during.to
 }
 
 func recordList(records ...history.Record) []history.Record { return records }

@@ -45,6 +45,7 @@ func (bc *boundsChecker) findIdleJoinedSets(calls []*call) {
 				bc.found.add(Idle, recordList(c.Record),
 					"%s were free and uncontended from %v to %v, but the multilock.Join call by %s kept waiting (limit %v)",
 					strings.Join(c.Names, " and "), idle.from, idle.to, clientLabel(c.Record), allowed)
+				bc.found.locateLast(idle)
 			}
 		}
 	}

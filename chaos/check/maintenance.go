@@ -43,7 +43,7 @@ func (r run) reportLoss(hold history.Record, found *findings) {
 	found.add(LostLock, recordList(hold), "%s lost %s (TTL %v) at %v, %s; held locks must survive maintenance%s",
 		clientLabel(hold), hold.Name, ttl, lostAt.Round(time.Millisecond), r.sinceLastFault(lostAt), errorSuffix(hold))
 	// The report shows the time around From, which would otherwise be the beginning of the hold.
-	(*found)[len(*found)-1].From = lostAt
+	found.locateLast(interval{lostAt, lostAt})
 	r.excuseIfStalled(*found, interval{lostAt - ttl, lostAt})
 }
 
@@ -63,6 +63,7 @@ func (r run) findPauses(calls []history.Record, found *findings) {
 			typical := calls[(first+i)/2]
 			found.add(LongPause, recordList(calls[first], last), "%s could not acquire a new lock for %v starting at %v, %s; the plan allows %v%s",
 				clientLabel(last), pause.Round(time.Millisecond), began.Round(time.Millisecond), r.sinceLastFault(began), r.plan.MaxPause, errorSuffix(typical))
+			found.locateLast(interval{began, last.Return})
 			r.excuseIfStalled(*found, interval{began, last.Return})
 		}
 		first = i + 1

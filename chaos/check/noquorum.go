@@ -51,10 +51,12 @@ func (cc *callChecker) findMissedOutages(c *call, outages []history.Record) {
 	allowed := longestTryLock + outageNoticeDelay
 	for _, outage := range outages {
 		hitsCaller := outage.Client == 0 || cc.health.process(outage.Client) == process
-		waited := min(c.served, outage.Return) - max(c.Call, outage.Call)
+		wait := interval{max(c.Call, outage.Call), min(c.served, outage.Return)}
+		waited := wait.to - wait.from
 		if hitsCaller && waited > allowed {
 			cc.found.add(MissedOutage, recordList(c.Record, outage), "%s: a FailOnNoQuorum call by %s waited for %v without a quorum (limit %v)",
 				c.Name, clientLabel(c.Record), waited, allowed)
+			cc.found.locateLast(wait)
 		}
 	}
 }

@@ -218,6 +218,7 @@ func (bc *boundsChecker) findOvertaker(c *call, wait interval) bool {
 		"%s: %s could reach a quorum and waited from %v to %v, but was overtaken by %s, whose call started %v "+
 			"later and acquired the lock at %v (a call may overtake a waiter only if it starts at most %v later)",
 		c.Name, clientLabel(c.Record), c.Call, c.served, clientLabel(later.Record), later.Call-c.Call, later.served, bc.order)
+	bc.found.locateLast(interval{c.Call, c.served})
 	bc.excuseIfStalled(bc.found, interval{wait.from, later.served})
 	return true
 }

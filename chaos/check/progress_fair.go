@@ -30,17 +30,19 @@ func (cc *callChecker) findUnfairOrder(calls []*call) {
 	}
 	margin := cc.faultFree().round
 	order := newGrantOrder(fair)
-	var overtaken []history.Record
+	var overtaken []*call
 	for _, c := range fair {
 		later := order.first[class{}][order.after(c.Call+margin)]
 		if later != nil && later.served+margin < c.served {
-			overtaken = append(overtaken, c.Record)
+			overtaken = append(overtaken, c)
 		}
 	}
 	if 100*len(overtaken) > maxOvertakenPercent*len(fair) {
-		cc.found.add(Overtaken, overtaken[:1],
+		first := overtaken[0]
+		cc.found.add(Overtaken, recordList(first.Record),
 			"%s: %d of %d Fair calls were overtaken by later calls, starting with the call by %s at %v (limit %d%%)",
-			overtaken[0].Name, len(overtaken), len(fair), clientLabel(overtaken[0]), overtaken[0].Call, maxOvertakenPercent)
+			first.Name, len(overtaken), len(fair), clientLabel(first.Record), first.Call, maxOvertakenPercent)
+		cc.found.locateLast(interval{first.Call, first.served})
 	}
 }
 

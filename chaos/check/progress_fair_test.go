@@ -71,3 +71,13 @@ func TestLaterCallMayTakeAPermitThatNoFairWaiterNeeds(t *testing.T) {
 		}
 	}
 }
+
+// The finding about overtaken Fair calls marks the wait of the first such call, and not the hold that follows it.
+func TestUnfairOrderIsLocatedAtTheFirstOvertakenWait(t *testing.T) {
+	h, records := mustParseHistory(t, fairCallHistory(5, "fair", 0))
+	h.RoundTrip = simulatedRoundTrip
+	found := Records(h, records, Tally{}).Result("progress").Findings
+	if len(found) != 1 || found[0].From != 1010*time.Millisecond || found[0].To != 1306*time.Millisecond {
+		t.Errorf("got %+v, want one finding from 1.01s to 1.306s", found)
+	}
+}

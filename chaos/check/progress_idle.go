@@ -55,11 +55,13 @@ func (bc *boundsChecker) findIdleLocks(d *demand) (found bool) {
 		}
 		found = true
 		c := bc.firstUnserved(d, idle)
+		available := interval{idle.from, idle.to + bc.grant}
 		bc.found.add(Idle, recordList(c.Record),
 			"%s remained available from %v to %v while clients that could reach a quorum were "+
 				"waiting; the first was %s, waiting since %v (limit %v)",
-			strings.Join(d.names, " and "), idle.from, idle.to+bc.grant, clientLabel(c.Record), c.Call, allowed+bc.grant)
-		bc.excuseIfStalled(bc.found, interval{idle.from, idle.to + bc.grant})
+			strings.Join(d.names, " and "), available.from, available.to, clientLabel(c.Record), c.Call, allowed+bc.grant)
+		bc.found.locateLast(available)
+		bc.excuseIfStalled(bc.found, available)
 	}
 	return found
 }

@@ -83,6 +83,7 @@ func (r run) findIdleTimes(calls []history.Record, healthy []interval, found *fi
 			found.add(Idle, firstCalls(calls, interval{s.from - pause, s.to}),
 				"%s was free from %v to %v and a quorum was healthy, but none of the clients requesting the lock acquired it (limit %v)",
 				calls[0].Name, s.from, s.to, stage.Soon(r.plan))
+			found.locateLast(s)
 			r.excuseIfStalled(*found, s)
 		}
 	}

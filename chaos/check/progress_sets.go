@@ -128,6 +128,7 @@ func (bc *boundsChecker) findStarvedSet(c *call, wait interval) bool {
 		"%s: %s could reach a quorum and waited for a multi-lock from %v to %v; it reached the front of the queue at"+
 			" %v and should have acquired the lock by %v, allowing for %d later acquisitions",
 		c.Name, clientLabel(c.Record), c.Call, c.served, first, due, passed)
+	bc.found.locateLast(interval{c.Call, c.served})
 	bc.excuseIfStalled(bc.found, interval{first, wait.to})
 	return true
 }

@@ -29,6 +29,7 @@ func (cc *callChecker) findUnbrokenTies(calls []*call) {
 		c := calls[first]
 		cc.found.add(Idle, recordList(c.Record), "%s was free, but all non-blocking calls from %v to %v failed, starting with the call by %s: %s",
 			c.Name, overlap.from, overlap.to-grant, clientLabel(c.Record), c.Text)
+		cc.found.locateLast(interval{overlap.from, overlap.to - grant})
 	}
 }
 
