@@ -62,7 +62,9 @@ type Config struct {
 	Keep int
 	// Progress, if set, is called after each plan with the results so far.
 	Progress func(*Found) `json:"-"`
-	// Notify, if set, is called with an explanatory message when a run takes longer than requested.
+	// Notify, if set, is called with an explanatory message when a run takes longer than requested. On real-time
+	// tiers, it is also called with a one-line reason as soon as a plan becomes invalid (see [Found.InvalidPlans]), fails
+	// to start or ends with an error, at most once per plan. Calls never overlap, but may come from another goroutine.
 	Notify func(text string) `json:"-"`
 
 	// slowdown is the factor by which the times of each plan are stretched. Zero means 1.
@@ -157,7 +159,7 @@ func (f *Found) runMorePlans(ctx context.Context, t *testing.T, cfg Config, p Pl
 		}
 	}
 	if !p.Bubble {
-		runRemaining(t, p.Play)
+		runRemaining(t, cfg.withErrorNotices(p.Play))
 		return
 	}
 	// Plans allocate much short-lived memory. By default the garbage collector would take a quarter of the time.

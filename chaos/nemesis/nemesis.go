@@ -12,6 +12,7 @@ import (
 
 	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/history"
+	"github.com/quorumlock/redlock/chaos/internal/injection"
 	"github.com/quorumlock/redlock/chaos/workload"
 	"github.com/quorumlock/redlock/node"
 )
@@ -121,11 +122,13 @@ func (d *driver) applyToAll(what string, do func(context.Context, fault.Fault, i
 	wg.Wait()
 }
 
-// addError adds an error to the result of Run.
+// addError adds an error to the result of Run, and reports it immediately.
 func (d *driver) addError(what string, f fault.Fault, err error) {
+	err = fmt.Errorf("%s %v: %w", what, f, err)
+	injection.ReportFailure(d.ctx, err)
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.errs = append(d.errs, fmt.Errorf("%s %v: %w", what, f, err))
+	d.errs = append(d.errs, err)
 }
 
 // Trap is an armed failpoint, used to implement Victim.Arm. For each lock value, it counts the nodes that have received

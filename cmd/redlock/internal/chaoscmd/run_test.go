@@ -2,6 +2,7 @@ package chaoscmd
 
 import (
 	"context"
+	"errors"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -83,4 +84,16 @@ func TestOnlyADefaultRunAcceptsAMinorDelay(t *testing.T) {
 	requireResult(t, cli.ExitFailure, "progress   violated (liveness)", "recheck", filepath.Join(dir, "sim-0.history"))
 	requireResult(t, cli.ExitFailure, finding, "recheck", filepath.Join(dir, "sim-0.history"))
 	requireResult(t, cli.ExitFailure, "Failed: "+finding, "--tier", "sim", "--strict", "--report", dir)
+}
+
+// The command prints why a plan could not start. The reason may quote a server, so control characters are replaced.
+func TestErrorOfAPlanIsPrinted(t *testing.T) {
+	chaos.Register(chaos.Docker, chaos.Player{
+		Plan: func(seed uint64, _ chaos.Config) fault.Plan { return fault.Plan{Seed: seed} },
+		Play: func(context.Context, *testing.T, fault.Plan) chaos.Outcome {
+			return chaos.Outcome{Err: errors.New("no\x1bimage")}
+		},
+	})
+	requireResult(t, cli.ExitNoResult, "docker: the plan with seed 7 could not start: no image\n",
+		"--tier", "docker", "--seed", "7", "--report", t.TempDir())
 }

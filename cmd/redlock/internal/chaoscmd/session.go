@@ -88,7 +88,7 @@ func (w sigpipeIgnoringWriter) Write(text []byte) (int, error) {
 // withProgressPrinting returns config with callbacks that print notices, and the totals every progressInterval. The
 // results in earlierTurns, which may be nil, are added to the printed totals.
 func (s *session) withProgressPrinting(config chaos.Config, earlierTurns *chaos.Found) chaos.Config {
-	config.Notify = func(text string) { fmt.Fprintln(s.stdout, text) }
+	config.Notify = func(text string) { fmt.Fprintln(s.stdout, display.Printable(text)) }
 	lastPrinted := time.Now()
 	config.Progress = func(current *chaos.Found) {
 		if time.Since(lastPrinted) >= progressInterval {
