@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/quorumlock/redlock/chaos/fault"
-	"github.com/quorumlock/redlock/chaos/internal/injection"
+	"github.com/quorumlock/redlock/chaos/nemesis"
 )
 
 // withErrorNotices returns a planRunner that passes the first error of each real-time plan to cfg.Notify. It reports a
@@ -28,7 +28,7 @@ func (cfg Config) withErrorNotices(run planRunner) planRunner {
 			})
 		}
 		notifyInvalid := func(err error) { notify("is invalid and adds no coverage", err) }
-		o := run(injection.WithFailureHandler(ctx, notifyInvalid), t, plan)
+		o := run(nemesis.WithFailureHandler(ctx, notifyInvalid), t, plan)
 		switch {
 		case o.Err == nil:
 		case o.Header.Version == 0:

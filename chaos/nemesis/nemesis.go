@@ -12,7 +12,6 @@ import (
 
 	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/history"
-	"github.com/quorumlock/redlock/chaos/internal/injection"
 	"github.com/quorumlock/redlock/chaos/workload"
 	"github.com/quorumlock/redlock/node"
 )
@@ -125,7 +124,7 @@ func (d *driver) applyToAll(what string, do func(context.Context, fault.Fault, i
 // addError adds an error to the result of Run, and reports it immediately.
 func (d *driver) addError(what string, f fault.Fault, err error) {
 	err = fmt.Errorf("%s %v: %w", what, f, err)
-	injection.ReportFailure(d.ctx, err)
+	reportFailure(d.ctx, err)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.errs = append(d.errs, err)
