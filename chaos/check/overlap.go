@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/quorumlock/redlock/chaos/history"
@@ -25,7 +27,38 @@ func (r run) checkOverlap() Result {
 				h.Name, clientLabel(h), h.Return, otherHold, h.Token, other.Token)
 		}
 	}
-	return r.withAllHolders(found.toResult(Result{Name: "overlap", Claim: C1, Waived: !r.Leases, Checked: len(r.recordsOf(history.Hold))}))
+	result := found.toResult(Result{Name: "overlap", Claim: C1, Waived: !r.Leases, Checked: len(r.recordsOf(history.Hold))})
+	return r.withFaults(r.withAllHolders(result))
+}
+
+// maxNamedFaults is the number of faults that the text of a double grant names.
+const maxNamedFaults = 3
+
+// withFaults appends to each finding the faults that were in effect between the start of the earlier hold and the
+// conflicting grant. Data loss comes first, because it is the usual cause. Only the few findings that a result keeps
+// are handled, because each takes a pass over the history.
+func (r run) withFaults(result Result) Result {
+	for i, f := range result.Findings {
+		granted := f.Records[len(f.Records)-1].Return
+		var dataLoss, others []string
+		for rec, injected := range r.faults {
+			switch {
+			case rec.Call > granted || rec.Return < f.From:
+			case injected.Kind.Forgets():
+				dataLoss = append(dataLoss, strconv.Quote(rec.Text))
+			default:
+				others = append(others, strconv.Quote(rec.Text))
+			}
+		}
+		named := append(dataLoss, others...)
+		if len(named) > maxNamedFaults {
+			named = append(named[:maxNamedFaults], "and others")
+		}
+		if len(named) > 0 {
+			result.Findings[i].Text += "; faults during that hold: " + strings.Join(named, ", ")
+		}
+	}
+	return result
 }
 
 // withAllHolders adds the records of all simultaneous holders to each TooMany finding, since two holders alone need not

@@ -15,6 +15,9 @@ var largeHistories = map[string]func(i int) []history.Record{
 	"simultaneous readers": func(i int) []history.Record { return recordList(longHold(i, history.Shared, 0)) },
 	"simultaneous writers": func(i int) []history.Record { return recordList(longHold(i, history.Exclusive, 0)) },
 	"simultaneous permits": func(i int) []history.Record { return recordList(longHold(i, history.Permit, 2)) },
+	"writers and faults": func(i int) []history.Record {
+		return recordList(longHold(i, history.Exclusive, 0), history.Record{Kind: history.Fault, Text: "0s node 1 flush"})
+	},
 	"names and faults": func(i int) []history.Record {
 		at := time.Duration(i) * time.Minute
 		return recordList(
