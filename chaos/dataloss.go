@@ -2,6 +2,7 @@ package chaos
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -43,15 +44,11 @@ func (cfg Config) wantsDataLoss() bool {
 func dataLossPlan(seed uint64, cfg Config) fault.Plan {
 	p := RealTime(Nodes, seed, cfg.TTL, cfg).WithWork(fault.DeadlinesWork)
 	p.Names = 1
-	p.Clients = 24
+	p.Clients = crowdSize
 	p.Patience = cfg.TTL * 3 / 4
 	p.Duration = cfg.TTL
 	// One call is waiting by this time, and several more begin before a renewal can tell the holder about the loss.
-	flush := fault.Fault{At: cfg.TTL / 6, Kind: fault.Flush}
-	for node := 1; node <= p.Nodes; node++ {
-		flush.Nodes = append(flush.Nodes, node)
-	}
-	return fault.With(p, flush)
+	return fault.With(p, fault.Fault{At: cfg.TTL / 6, Kind: fault.Flush, Nodes: firstNodes(p.Nodes)})
 }
 
 // runDataLossPlan repeats the data loss plan until its history shows that the flush has hit a held lock. It adds the
@@ -69,12 +66,12 @@ func runDataLossPlan(ctx context.Context, cfg Config, p Player, found *Found) (m
 		return outcome
 	}
 	for range maxDataLossAttempts {
-		next := found.Next(cfg)
-		next.Runs = 1
-		next.Duration = 0
-		next.Plan = dataLossPlan(next.Seed, cfg).String()
-		next.Progress = nil // The callback expects the totals of the whole run.
-		found.Add(runPlans(ctx, nil, next, verifying))
+		plan := dataLossPlan(found.Next(cfg).Seed, cfg)
+		result := runAfter(ctx, cfg, verifying, found, plan)
+		if result.hasViolation() {
+			result.addAdvice(dataLossAdvice(plan.Seed, cfg.Chosen(p.Kinds)))
+		}
+		found.Add(result)
 		if ctx.Err() != nil {
 			return false
 		}
@@ -87,6 +84,17 @@ func runDataLossPlan(ctx context.Context, cfg Config, p Player, found *Found) (m
 		}
 	}
 	return true
+}
+
+// dataLossAdvice explains a failure of the data loss plan, and says how to repeat a run that has the given kinds of
+// faults without data loss.
+func dataLossAdvice(seed uint64, kinds []fault.Kind) string {
+	situation := fmt.Sprintf("In the plan with seed %d, all nodes lose their data while a lock is held.", seed)
+	harmless := slices.DeleteFunc(slices.Clone(kinds), fault.Kind.Forgets)
+	if len(harmless) == 0 { // An empty list would select all faults.
+		return situation
+	}
+	return fmt.Sprintf("%s If the lock does not claim to survive data loss, set Config.Faults to %#v.", situation, harmless)
 }
 
 // untestedDataLoss returns the check result that keeps a run without data loss from passing.

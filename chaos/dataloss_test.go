@@ -27,7 +27,6 @@ var (
 
 // setNXLock returns a plain SET NX lock on the first node of a fleet.
 func setNXLock(fleet *redlocktest.Fleet, retryInterval time.Duration) Subject {
-	const deleteIfOwner = `if redis.call('GET', KEYS[1]) == ARGV[1] then redis.call('DEL', KEYS[1]) end return 0`
 	db := fleet.Clients()[0]
 	take := func(ctx context.Context, name string, ttl time.Duration) (*Taken, error) {
 		value := rand.Text()
@@ -221,5 +220,24 @@ func TestFlushHitContendedLock(t *testing.T) {
 		if got := flushHitContendedLock([]history.Record{flush, hold, contender}, ttl); got != c.want {
 			t.Errorf("%s: got %v, want %v", name, got, c.want)
 		}
+	}
+}
+
+// A lock without a restart guard fails because of the flush, and passes with the faults that the error recommends.
+func TestErrorExplainsHowToExcludeDataLoss(t *testing.T) {
+	unguarded := handwrittenWith(func(h *handwritten) { h.acquire = []string{setIfFree} })
+	text := fmt.Sprint(judgeOnFiveNodes(t, Config{}, unguarded, "").Err())
+	_, advice, _ := strings.Cut(text, "set Config.Faults to []fault.Kind{")
+	if !strings.Contains(text, `faults during that hold: "100ms node 1,2,3,4,5 flush"`) || advice == "" {
+		t.Fatal(text)
+	}
+	var cfg Config
+	for kind := range strings.SplitSeq(strings.TrimSuffix(advice, "}."), ", ") {
+		cfg.Faults = append(cfg.Faults, fault.Kind(strings.Trim(kind, `"`)))
+	}
+	found := judgeOnFiveNodes(t, cfg, unguarded, "")
+	require.NoError(t, found.Err())
+	if found.Runs != 1+len(directedPlans) {
+		t.Errorf("%d plans ran with the faults %v", found.Runs, cfg.Faults)
 	}
 }

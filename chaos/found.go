@@ -56,6 +56,8 @@ type Found struct {
 	// injectionErrors holds the errors of the first few invalid plans.
 	injectionErrors []string
 	warnings        warnings
+	// advice has a line for each directed plan that has failed, which Err appends to the findings.
+	advice []string
 }
 
 // Cell aggregates the results of all plans that injected a given kind of fault in a given configuration.
@@ -199,6 +201,8 @@ func (f *Found) addCrash(p fault.Plan, c crashError) {
 
 func (f *Found) addError(text string) { f.Errors = appendUpTo(maxErrors, f.Errors, text) }
 
+func (f *Found) addAdvice(lines ...string) { f.advice = appendUpTo(maxErrors, f.advice, lines...) }
+
 // appendUpTo appends items to a list until that has limit elements.
 func appendUpTo[T string | report.Finding](limit int, list []T, items ...T) []T {
 	room := max(0, limit-len(list))
@@ -320,6 +324,7 @@ func (f *Found) Add(o *Found) {
 	f.InvalidPlans += o.InvalidPlans
 	f.injectionErrors = appendUpTo(maxErrors, f.injectionErrors, o.injectionErrors...)
 	f.warnings.add(o.warnings)
+	f.addAdvice(o.advice...)
 	for _, c := range o.Checks {
 		f.addCheck(*c)
 	}
@@ -367,5 +372,6 @@ func (f *Found) Err() error {
 		return nil
 	}
 	problems = append(problems, f.injectionErrors...) // They may explain a missed floor.
+	problems = append(problems, f.advice...)
 	return fmt.Errorf("chaos: tier %s: %s", f.Config.Tier, strings.Join(problems, "\n"))
 }

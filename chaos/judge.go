@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -34,7 +35,7 @@ type Subject struct {
 
 // Taken is a lock acquired by Subject.Take.
 type Taken struct {
-	// Unlock releases the lock. It must not be nil.
+	// Unlock releases the lock. It must not be nil. It is called once, even if the lock has expired or was lost.
 	Unlock func(ctx context.Context) error
 	// Lost is closed when the holder detects that the lock was lost. Leave it nil if the implementation does not report
 	// losses.
@@ -52,11 +53,17 @@ type Taken struct {
 // and that a free lock can be acquired (C3). If the implementation tolerates only some kinds of faults, list them in
 // cfg.Faults.
 //
-// After the random plans, Judge runs a data loss plan, which flushes all nodes while one client holds a lock and others
-// try to acquire it. An implementation that relies only on its keys, such as a plain SET NX lock, then grants the lock
-// to a second client. [Found.Err] reports that data loss was not tested if the flush did not coincide with a held and
-// contended lock, or if the fleet was created by [redlocktest.Before] and cannot be flushed. The data loss plan is
-// skipped if cfg.Plan is set, or if cfg.Faults is set and does not include [fault.Flush].
+// After the random plans, Judge runs short directed plans that expose common mistakes, such as an Unlock that does not
+// compare the value. [Found.Err] says what to check if one of them fails. They are skipped if cfg.Plan is set, and they
+// use only faults that cfg.Faults and the fleet allow. Most need network faults, so start real servers with
+// [redlocktest.Proxied]. If neither cfg.Runs nor cfg.Duration is set, a random plan lasts ten times cfg.TTL instead of
+// twenty, so that the whole run takes about 15 s.
+//
+// Finally, Judge runs a data loss plan, which flushes all nodes while one client holds a lock and others try to acquire
+// it. An implementation that relies only on its keys, such as a plain SET NX lock, then grants the lock to a second
+// client. [Found.Err] reports that data loss was not tested if the flush did not coincide with a held and contended
+// lock, or if the fleet was created by [redlocktest.Before] and cannot be flushed. The data loss plan is skipped if
+// cfg.Plan is set, or if cfg.Faults is set and does not include [fault.Flush].
 //
 // After data loss, the lock must become available again within twice cfg.TTL plus 12 s. Some implementations refuse
 // locks for a quarantine period after data loss. Increase cfg.TTL to the length of the quarantine if the quarantine
@@ -92,7 +99,13 @@ func Judge(ctx context.Context, fleet *redlocktest.Fleet, cfg Config, lock Subje
 		}
 		return Outcome(o)
 	}
+	if cfg.Runs == 0 && cfg.Duration == 0 {
+		p.Plan = firstHalfOf(p.Plan)
+	}
 	found := runUntilCovered(ctx, nil, cfg, p)
+	if cfg.Plan == "" {
+		runDirectedPlans(ctx, cfg, p, found)
+	}
 	if !cfg.wantsDataLoss() {
 		return found, ctx.Err()
 	}
@@ -102,6 +115,16 @@ func Judge(ctx context.Context, fleet *redlocktest.Fleet, cfg Config, lock Subje
 		found.addCheck(untestedDataLoss(cfg.Seed, dataLossMissed))
 	}
 	return found, ctx.Err()
+}
+
+// firstHalfOf returns a generator of plans that end halfway, which leaves time for the directed plans in a default run.
+func firstHalfOf(generate func(uint64, Config) fault.Plan) func(uint64, Config) fault.Plan {
+	return func(seed uint64, cfg Config) fault.Plan {
+		p := generate(seed, cfg)
+		p.Duration /= 2
+		p.Faults = slices.DeleteFunc(p.Faults, func(f fault.Fault) bool { return f.At >= p.Duration-p.TTL })
+		return p
+	}
 }
 
 // warmUp acquires and releases a lock, so that a plan does not begin during the quarantine of new nodes. The result is
@@ -124,7 +147,9 @@ func (*subjectLocker) Refused(error) bool { return false }
 
 func (s *subjectLocker) Lock(ctx context.Context, name string, how workload.How) (workload.Held, error) {
 	ttl, began := cmp.Or(how.Lease, s.ttl), time.Now()
-	taken, err := s.Take(ctx, name, ttl)
+	takeCtx, cancel := context.WithCancel(ctx)
+	taken, err := s.Take(takeCtx, name, ttl)
+	cancel()
 	if err != nil {
 		return nil, err
 	}

@@ -19,9 +19,10 @@ import (
 // Config configures a run. If only Tier is set, the run executes the plan generated from seed 0.
 type Config struct {
 	Tier Tier
-	// Seed is the seed of the first plan. Subsequent plans use Seed+1, Seed+2 and so on.
+	// Seed is the seed of the first plan. Subsequent plans use Seed+1, Seed+2 and so on. Vary it, for example with
+	// the current time, so that repeated runs test different plans.
 	Seed uint64
-	// Runs is the number of plans to execute. It defaults to 1. Attack and Judge may add a data loss plan.
+	// Runs is the number of plans to execute. It defaults to 1. Attack and Judge may add plans of their own.
 	Runs int
 	// Duration, if set, overrides Runs. The run keeps starting new plans until this much time has elapsed.
 	Duration time.Duration

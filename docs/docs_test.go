@@ -138,6 +138,7 @@ var implicitImports = []string{
 	"context", "errors", "fmt", "net/http", "log", "os", "log/slog", "strings", "testing", "time", "crypto/tls",
 	"github.com/quorumlock/redlock/groups", "github.com/quorumlock/redlock/multilock", "github.com/quorumlock/redlock/redlock",
 	"github.com/quorumlock/redlock/leader", "github.com/quorumlock/redlock/redlocktest", "github.com/redis/go-redis/v9",
+	"path/filepath", "strconv", "github.com/quorumlock/redlock/chaos", "github.com/quorumlock/redlock/chaos/report",
 }
 
 // wrapFragment adds the imports that a code fragment needs. It wraps bare statements in a function whose parameters are

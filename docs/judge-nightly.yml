@@ -1,4 +1,5 @@
 # Copy this file to .github/workflows/judge.yml. Every night, it runs all tests whose names contain Judge.
+# The tests must use $JUDGE_SEED as Config.Seed. Otherwise they repeat the same plans every night.
 name: judge
 on:
   schedule:
@@ -16,9 +17,10 @@ jobs:
       - uses: actions/setup-go@v6
         with:
           go-version-file: go.mod
+      - run: echo "JUDGE_SEED=$(date +%s)" | tee -a "$GITHUB_ENV"
       - run: go test -count=1 -timeout 25m -run Judge ./... # -count=1 prevents a cached result
         env:
-          REDLOCK_CHAOS_DIR: ${{ runner.temp }}/chaos # fault plans and histories of failed runs
+          REDLOCK_CHAOS_DIR: ${{ runner.temp }}/chaos # reports, and the fault plans and histories of failed runs
       - if: failure()
         uses: actions/upload-artifact@v7
         with:

@@ -94,6 +94,11 @@ type Plan struct {
 	// MaxPause is the maximum time for which a MaintenanceWork client may be unable to acquire a new lock. It must be 0
 	// for other workloads.
 	MaxPause time.Duration
+
+	// Hold, if set, makes the plan a directed plan, which is supported only on the nodes tier. Client 1 acquires a lock
+	// at the start, and calls Unlock after this time even if the lock has expired. The other clients keep trying to
+	// acquire that lock.
+	Hold time.Duration
 }
 
 // Values for Plan.Eviction.
@@ -203,7 +208,7 @@ func (p *Plan) fields() []field {
 		{"clustertimeout", &p.ClusterTimeout, false}, {"longttl", &p.LongTTL, false}, {"maxpause", &p.MaxPause, false},
 		{"leases", &p.Leases, false}, {"cancel", &p.Cancel, false}, {"features", &p.Features, false},
 		{"namespace", &p.Namespace, false}, {"eviction", &p.Eviction, false}, {"defaulttimeout", &p.DefaultTimeout, false},
-		{"routine", &p.Routine, false},
+		{"routine", &p.Routine, false}, {"hold", &p.Hold, false},
 	}
 }
 

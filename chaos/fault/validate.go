@@ -77,6 +77,7 @@ func (p *Plan) validate() error {
 	p.validateMaintenance(&list)
 	p.validateLeases(&list)
 	p.validateRoutine(&list)
+	p.validateHold(&list)
 	p.validateFeatures(&list)
 	p.validateStack(&list)
 	for _, f := range p.Faults {
@@ -197,6 +198,13 @@ func (p *Plan) validateLeases(list *problems) {
 func (p *Plan) validateRoutine(list *problems) {
 	if p.Routine && p.Tier != "sim" && p.Tier != "stack" {
 		list.add("the routine field is supported only on the sim and stack tiers; use \"work %s\" on other tiers", MaintenanceWork)
+	}
+}
+
+func (p *Plan) validateHold(list *problems) {
+	checkRange(list, "hold", p.Hold, 0, MaxDuration)
+	if p.Hold > 0 && (p.Tier != "nodes" || p.Work != "" || p.Names != 1) {
+		list.add("hold requires \"tier nodes\" and \"names 1\", and cannot be combined with the work field")
 	}
 }
 

@@ -11,6 +11,7 @@ func TestLimits(t *testing.T) {
 	const flush = "fault 1s node 1 flush\n"
 	const maintenance = "work maintenance\nmaxpause 1s\n"
 	const sentinel = "tier sentinel\nnodes 1\n"
+	const directed = "tier nodes\nnames 1\nhold 1s\n"
 	padding := strings.Repeat("\n", MaxPlanSize-len(basePlan(1).String()))
 	for _, c := range []struct{ valid, invalid, wantErr string }{
 		{"nodes 200", "nodes 201", "nodes 201: must be between 1 and 200"},
@@ -55,6 +56,10 @@ func TestLimits(t *testing.T) {
 		{"work cron\nfeatures fair", "work leader\nfeatures fair", `features cannot be combined with "work leader"`},
 		{"tier stack\nnamespace shop:", "namespace shop:", "namespace and eviction are supported only on the stack tier"},
 		{"tier stack\neviction allkeys-lru", "tier stack\neviction lru", `eviction "lru": must be volatile-lru or allkeys-lru`},
+		{directed + "hold 720h", directed + "hold 721h", "hold 721h"},
+		{directed, directed + "tier sim", `hold requires "tier nodes"`},
+		{directed, directed + "names 2", `and "names 1"`},
+		{directed, directed + "work shared", "cannot be combined with the work field"},
 		{"drift 0.99", "drift 1", "drift 1"},
 		{"drift 0", "drift NaN", "drift NaN"},
 		{"rates 0.01,1,1,1,100", "rates 0,1,1,1,1", "rates 0"},

@@ -163,6 +163,7 @@ func (p Plan) Slower(times int) Plan {
 	p.Patience *= by
 	p.ClusterTimeout *= by
 	p.MaxPause *= by
+	p.Hold *= by
 	p.TTLs = slices.Clone(p.TTLs)
 	p.Faults = slices.Clone(p.Faults)
 	for i := range p.TTLs {

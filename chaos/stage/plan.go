@@ -65,6 +65,10 @@ func Rest(p fault.Plan) (from, to time.Duration) { return p.Duration / 3, p.Dura
 // Names returns the lock names that the plan's clients contend for. Locks that are held for a long time use separate
 // names.
 func Names(p fault.Plan) (names []string) {
+	if p.Hold > 0 {
+		// A directed plan has a name of its own, because a key that an earlier plan has left would upset its timing.
+		return []string{fmt.Sprintf("chaos/directed-%d", p.Seed)}
+	}
 	for i := range p.Names {
 		name := fmt.Sprintf("chaos/%d", i+1)
 		// Every second name differs from the previous one only by braces, which Redis reads as a hash tag.

@@ -59,6 +59,9 @@ func Worker(p fault.Plan, number int, locker workload.Locker, store workload.Sto
 	}
 	client.Features = chooseRarities(p)
 	assignWaiting(p, client)
+	if p.Hold > 0 {
+		assignDirected(p, client)
+	}
 	if p.Work == fault.MaintenanceWork {
 		assignMaintenance(p, client)
 	} else if p.LongTTL > 0 && number > fault.ShortClients {
@@ -171,8 +174,12 @@ func (s *Stage) runRecoveryPhase(ctx context.Context) error {
 		errs = append(errs, s.Audit(ctx))
 		remaining.LongTTL = s.Plan.TTL
 	}
+	locker := s.Fresh
+	if s.Plan.Hold > 0 {
+		locker = contendedLocker{locker, s.Plan}
+	}
 	for _, name := range names {
-		wg.Go(func() { Recover(ctx, s.Fresh, name, s.lockModeOf(name), Bound(ForName(remaining, name)), s.Log) })
+		wg.Go(func() { Recover(ctx, locker, name, s.lockModeOf(name), Bound(ForName(remaining, name)), s.Log) })
 		time.Sleep(time.Microsecond) // No two calls begin at the same simulated moment.
 	}
 	wg.Wait()
@@ -183,6 +190,10 @@ func (s *Stage) runRecoveryPhase(ctx context.Context) error {
 			continue
 		}
 		s.Log.Add(history.Record{Kind: history.Final, Name: name, Call: s.Log.Now(), Value: r.Value})
+	}
+	if s.Plan.Hold > 0 {
+		// The search for leftover keys would take as long as the directed plan itself. The random plans include it.
+		return errors.Join(errs...)
 	}
 	keys, err := s.findLeftovers(ctx, names, remaining.LongTTL)
 	s.recordLeftovers(ctx, keys)

@@ -54,6 +54,8 @@ func (c *Client) applyKind(round *roundPlan) {
 	case Audit:
 		round.name = c.Names[0]
 		round.hold = c.TTL/10 + c.Dice.Between(c.Patience, c.Patience*9/8)
+	case Challenge:
+		round.hold = c.TTL / 3
 	case Transfer:
 		c.generateTransfer(round)
 	case Whole:

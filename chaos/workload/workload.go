@@ -55,6 +55,9 @@ const (
 	Whole Kind = "whole"
 	// Job tries to acquire all locks together and holds them until the competing clients have made their attempts.
 	Job Kind = "job"
+	// Challenge competes with the holder of a directed plan. It holds the lock long enough to overlap with any further
+	// grant that the holder's release makes possible.
+	Challenge Kind = "challenge"
 )
 
 // Mix maps a plan's Work field to the kinds assigned to its clients in round-robin order. In the default mix, two of
@@ -118,6 +121,9 @@ type Client struct {
 	RestFrom, RestTo time.Duration
 	// Period, if set, restricts the client to making calls at time Phase and at multiples of Period after it.
 	Period, Phase time.Duration
+	// Hold, if set, makes the client the holder of a directed plan. It makes a single call, at time Phase, and unlocks
+	// after this time.
+	Hold time.Duration
 	// Began, if set, is called when the client starts holding a lock. Frees, if set, is called just before the lock is
 	// released. These hooks allow the caller to record the locks held by a client that is killed.
 	Began, Frees func(lock Held, r history.Record)
@@ -133,6 +139,10 @@ type Sink interface {
 
 // Run runs the workload until ctx is cancelled and returns once the client no longer holds any locks.
 func (c *Client) Run(ctx context.Context) {
+	if c.Hold > 0 {
+		c.holdOnce(ctx)
+		return
+	}
 	for ctx.Err() == nil {
 		if now := c.Log.Now(); now >= c.RestFrom && now < c.RestTo {
 			Idle(ctx, c.RestTo-now+c.Dice.Between(0, c.TTL/20))
