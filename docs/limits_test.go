@@ -94,7 +94,7 @@ func TestLimitsOfPlansAndHistories(t *testing.T) {
 		"`names`":                         "1 to " + withCommas(fault.MaxNames),
 		"`ttl`, `Config.TTL`":             fmt.Sprintf("%d ms to %.0f h", fault.ShortestTTL.Milliseconds(), fault.LongestTTL.Hours()),
 		"`maxttl`, `minquarantine`":       withCommas(fault.MaxTTLRatio) + " times",
-		"`duration`, `rest`, fault times": fmt.Sprintf("%.0f days", fault.MaxDuration.Hours()/24),
+		"`duration`, `rest`, `hold`, fault times": fmt.Sprintf("%.0f days", fault.MaxDuration.Hours()/24),
 		"`nodes` × `clients` × `duration` / `ttl`": load,
 		"Faults per plan":     withCommas(fault.MaxFaults),
 		"History file":        fmt.Sprint(history.MaxFileSize>>20, " MiB"),

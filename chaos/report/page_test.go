@@ -168,3 +168,19 @@ func mustRenderInBrowser(t *testing.T, page string) string {
 	t.Skip(why)
 	return ""
 }
+
+// A report that a Go test has filled in from chaos.Found has neither a command nor versions.
+func TestPageDoesNotInventMissingDetails(t *testing.T) {
+	r := mustLoadSampleReport(t)
+	r.Versions.Server = ""
+	details := []string{"Repeat this run", "no real servers"}
+	complete := mustRenderFile(t, r, HTML)
+	r.Command = ""
+	r.Versions = Versions{}
+	sparse := mustRenderFile(t, r, HTML)
+	for _, text := range details {
+		if !strings.Contains(complete, text) || strings.Contains(sparse, text) {
+			t.Errorf("only the complete report must contain %q", text)
+		}
+	}
+}
