@@ -1,13 +1,19 @@
 package sim
 
 import (
+	"slices"
+
 	"github.com/quorumlock/redlock/chaos/fault"
-	"github.com/quorumlock/redlock/quorum"
 )
 
-// backedUpLeases has the values that one backup lists as long locks. A value maps to true if no caller had received it
-// when the backup was taken.
-type backedUpLeases map[string]bool
+// backedUpLease describes a value that a backup lists as a long lock.
+type backedUpLease struct {
+	// wasBeingAcquired is true if no caller had received the value when the backup was taken.
+	wasBeingAcquired bool
+}
+
+// backedUpLeases has the long locks of one backup, by value.
+type backedUpLeases map[string]backedUpLease
 
 // recordBackup records the values that the latest backup of a node lists as long locks. The caller must hold w.mu.
 func (w *world) recordBackup(number int, values []string) {
@@ -15,7 +21,7 @@ func (w *world) recordBackup(number int, values []string) {
 	for _, value := range values {
 		for _, l := range w.lockers {
 			if l.ledger.owns(value) {
-				leases[value] = !l.ledger.wasReturned(value)
+				leases[value] = backedUpLease{wasBeingAcquired: !l.ledger.wasReturned(value)}
 			}
 		}
 	}
@@ -26,8 +32,7 @@ func (w *world) recordBackup(number int, values []string) {
 // (R19). The caller must hold w.mu.
 //
 // If several backups list a value, clients release it again on the first of those nodes to be restored, which preserves
-// its tombstone. If only one backup lists it, all tombstones may be gone when that node is restored. The value then
-// spreads if too few nodes vote, because the catch-up reads the list of the restored node too.
+// its tombstone. If only one backup lists it, and that node is restored last, no tombstone is left.
 func (w *world) mayReappearFromBackup(value string) bool {
 	var listedOn []int
 	for number, leases := range w.backups {
@@ -35,20 +40,22 @@ func (w *world) mayReappearFromBackup(value string) bool {
 			listedOn = append(listedOn, number)
 		}
 	}
-	if len(listedOn) != 1 || !w.backups[listedOn[0]][value] {
-		return false
-	}
-	isRestored := false
-	losesData := make(map[int]bool)
-	for _, f := range w.plan.Faults {
-		for _, number := range f.Nodes {
-			if f.Kind.Forgets() {
-				losesData[number] = true
-			}
-			if f.Kind == fault.Restore && number == listedOn[0] {
-				isRestored = true
-			}
+	return len(listedOn) == 1 && w.backups[listedOn[0]][value].wasBeingAcquired && isRestoredLast(w.plan, listedOn[0])
+}
+
+// isRestoredLast reports whether a plan restores a node when all other nodes have already lost their data.
+func isRestoredLast(p fault.Plan, number int) bool {
+	hasLostData := make(map[int]bool)
+	for _, f := range p.Faults {
+		if !f.Kind.Forgets() {
+			continue
+		}
+		for _, n := range f.Nodes {
+			hasLostData[n] = true
+		}
+		if f.Kind == fault.Restore && slices.Contains(f.Nodes, number) && len(hasLostData) == p.Nodes {
+			return true
 		}
 	}
-	return isRestored && len(losesData) >= quorum.Majority(w.plan.Nodes)
+	return false
 }

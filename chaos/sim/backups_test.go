@@ -26,6 +26,8 @@ func TestAuditOfLeaseThatReappears(t *testing.T) {
 		"backup during the hold":         {listedOn: []int{1, 2, 3}, restored: []int{3, 2, 1}, isHeld: true, wantLeftover: true},
 		"backup during the release":      {listedOn: []int{1}, restored: []int{3, 2, 1}, isHeld: true, wantLeftover: true},
 		"only other nodes are restored":  {listedOn: []int{1}, restored: []int{3, 2}, wantLeftover: true},
+		"a node is never restored":       {listedOn: []int{1}, restored: []int{2, 1}, wantLeftover: true},
+		"another node is restored last":  {listedOn: []int{1}, restored: []int{2, 1, 3}, wantLeftover: true},
 		"only a minority is restored":    {listedOn: []int{1}, restored: []int{1}, wantLeftover: true},
 	} {
 		plan := fault.Plan{Nodes: 3, Leases: true}
