@@ -27,7 +27,7 @@ func (cfg Config) withErrorNotices(run planRunner) planRunner {
 				cfg.Notify(fmt.Sprintf("%s: the plan with seed %d %s: %s", cfg.Tier, plan.Seed, problem, abbreviate(err)))
 			})
 		}
-		notifyInvalid := func(err error) { notify("is invalid and adds no coverage", err) }
+		notifyInvalid := func(err error) { notify("is invalid and will finish without adding coverage", err) }
 		o := run(nemesis.WithFailureHandler(ctx, notifyInvalid), t, plan)
 		switch {
 		case o.Err == nil:

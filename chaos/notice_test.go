@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/quorumlock/redlock/chaos/fault"
@@ -16,31 +15,47 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// Both faults of the plan fail. Only the first is announced, and the notice does not wait for the end of the plan.
+// runWithFailingFaults runs a plan of 100 ms whose two faults both fail.
+func runWithFailingFaults(ctx context.Context, t *testing.T, notify func(string)) *Found {
+	plan, err := fault.ParsePlan("tier nodes\nseed 7\nnodes 1\nclients 1\nnames 1\nttl 1s\nduration 100ms\n" +
+		"fault 50ms node 1 flush\nfault 70ms node 1 flush")
+	require.NoError(t, err)
+	fleet := redlocktest.New(t, 1, redlocktest.Piped())
+	open := func() (*redlock.Locker, error) { return fleet.Locker(t), nil }
+	player := Player{
+		Plan: func(uint64, Config) fault.Plan { return plan },
+		Play: func(ctx context.Context, _ *testing.T, p fault.Plan) Outcome {
+			return PlayOn(ctx, p, failingTarget{}, procs.Admins(fleet), open)
+		},
+	}
+	return runPlans(ctx, nil, Config{Tier: Nodes, Notify: notify}, player)
+}
+
+// Only the first failure is announced, and the notice does not wait for the end of the plan.
 func TestInvalidPlanIsAnnouncedWhenItsFirstFaultFails(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		plan, err := fault.ParsePlan("tier nodes\nseed 7\nnodes 1\nclients 1\nnames 1\nttl 1s\nduration 100ms\n" +
-			"fault 50ms node 1 flush\nfault 70ms node 1 flush")
-		require.NoError(t, err)
-		fleet := redlocktest.New(t, 1, redlocktest.Piped())
-		open := func() (*redlock.Locker, error) { return fleet.Locker(t), nil }
-		player := Player{
-			Plan: func(uint64, Config) fault.Plan { return plan },
-			Play: func(ctx context.Context, _ *testing.T, p fault.Plan) Outcome {
-				return PlayOn(ctx, p, failingTarget{}, procs.Admins(fleet), open)
-			},
-		}
+	inSimulatedTime(t, func(t *testing.T) {
 		var notices []string
 		began := time.Now()
-		notify := func(text string) {
+		runWithFailingFaults(t.Context(), t, func(text string) {
 			notices = append(notices, text)
-			if elapsed := time.Since(began); elapsed >= plan.Duration {
+			if elapsed := time.Since(began); elapsed >= 100*time.Millisecond {
 				t.Errorf("the notice came after %v", elapsed)
 			}
+		})
+		require.Equal(t, "notices", fmt.Sprint(notices), "[nodes: the plan with seed 7 is invalid and will finish "+
+			"without adding coverage: inject 50ms node 1 flush: the server did not restart]")
+	})
+}
+
+// A user is likely to press Ctrl-C after the notice. The plan must not count as valid then.
+func TestPlanStaysInvalidAfterAnInterrupt(t *testing.T) {
+	inSimulatedTime(t, func(t *testing.T) {
+		ctx, interrupt := context.WithCancel(t.Context())
+		defer interrupt()
+		found := runWithFailingFaults(ctx, t, func(string) { interrupt() })
+		if found.InvalidPlans != 1 || found.Stats.Injected != 0 {
+			t.Errorf("%d invalid plans, and %d faults count as coverage", found.InvalidPlans, found.Stats.Injected)
 		}
-		runPlans(t.Context(), nil, Config{Tier: Nodes, Notify: notify}, player)
-		require.Equal(t, "notices", fmt.Sprint(notices),
-			"[nodes: the plan with seed 7 is invalid and adds no coverage: inject 50ms node 1 flush: the server did not restart]")
 	})
 }
 

@@ -65,7 +65,8 @@ type Config struct {
 	Progress func(*Found) `json:"-"`
 	// Notify, if set, is called with an explanatory message when a run takes longer than requested. On real-time
 	// tiers, it is also called with a one-line reason as soon as a plan becomes invalid (see [Found.InvalidPlans]), fails
-	// to start or ends with an error, at most once per plan. Calls never overlap, but may come from another goroutine.
+	// to start or ends with an error, at most once per plan. Calls never overlap, but may come from another goroutine
+	// and must return promptly.
 	Notify func(text string) `json:"-"`
 
 	// slowdown is the factor by which the times of each plan are stretched. Zero means 1.

@@ -38,6 +38,7 @@ func (r run) findUnexcusedLosses(lost []history.Record, found *findings) {
 		} else if contains(faultFree, interval{hold.Call, hold.End}) {
 			found.add(LostLock, recordList(hold), "%s lost %s at %v, although no fault was in effect%s",
 				clientLabel(hold), hold.Name, hold.End, errorSuffix(hold))
+			found.locateLast(interval{hold.End, hold.End})
 		}
 	}
 }

@@ -124,10 +124,10 @@ func (d *driver) applyToAll(what string, do func(context.Context, fault.Fault, i
 // addError adds an error to the result of Run, and reports it immediately.
 func (d *driver) addError(what string, f fault.Fault, err error) {
 	err = fmt.Errorf("%s %v: %w", what, f, err)
-	reportFailure(d.ctx, err)
 	d.mu.Lock()
-	defer d.mu.Unlock()
 	d.errs = append(d.errs, err)
+	d.mu.Unlock()
+	reportFailure(d.ctx, err)
 }
 
 // Trap is an armed failpoint, used to implement Victim.Arm. For each lock value, it counts the nodes that have received

@@ -13,6 +13,7 @@ import (
 	"math"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorumlock/redlock/chaos/fault"
@@ -105,20 +106,26 @@ func (e InjectionError) Unwrap() error { return e.Err }
 
 // Play runs the plan. If ctx is cancelled, it returns the history recorded so far.
 //
-// An interrupted run skips the rest of the recovery phase and reports no errors, because the signal that cancelled ctx
-// may also have terminated the servers.
+// An interrupted run skips the rest of the recovery phase. It reports no errors except for a fault that had failed
+// earlier, because the signal that cancelled ctx may also have terminated the servers.
 func (s *Stage) Play(ctx context.Context) Result {
 	stopRecordingStalls := func() {}
 	if isRealTime(s.Plan) {
 		// A delay of more than the node timeout can make a request to a healthy node fail.
 		stopRecordingStalls = recordStalls(s.Log, NodeTimeout(s.Plan.TTL))
 	}
+	var failedBeforeInterrupt atomic.Pointer[error]
+	workCtx := nemesis.WithFailureHandler(ctx, func(err error) {
+		if ctx.Err() == nil {
+			failedBeforeInterrupt.CompareAndSwap(nil, &err)
+		}
+	})
 	actual := s.Plan
 	var errs []error
 	if getsOvertime(s.Plan) {
-		actual.Duration, errs = s.workWithOvertime(ctx)
+		actual.Duration, errs = s.workWithOvertime(workCtx)
 	} else {
-		errs = s.workUnderFaults(ctx)
+		errs = s.workUnderFaults(workCtx)
 	}
 	// In simulated time a failed injection is a bug, which must fail the run.
 	isInvalid := len(errs) > 0 && isRealTime(s.Plan)
@@ -134,6 +141,9 @@ func (s *Stage) Play(ctx context.Context) Result {
 	if ctx.Err() != nil {
 		s.Log.Add(history.Record{Kind: history.Interrupt, Call: s.Log.Now()})
 		errs = nil
+		if failed := failedBeforeInterrupt.Load(); failed != nil {
+			errs = []error{*failed}
+		}
 	}
 	err := errors.Join(errs...)
 	if err != nil && isInvalid {
