@@ -68,7 +68,7 @@ func runDataLossPlan(ctx context.Context, cfg Config, p Player, found *Found) (m
 	for range maxDataLossAttempts {
 		plan := dataLossPlan(found.Next(cfg).Seed, cfg)
 		result := runAfter(ctx, cfg, verifying, found, plan)
-		if result.hasViolation() {
+		if result.Grants > 0 {
 			result.addAdvice(dataLossAdvice(plan.Seed, cfg.Chosen(p.Kinds)))
 		}
 		found.Add(result)

@@ -7,9 +7,11 @@ import (
 
 	"github.com/quorumlock/redlock/chaos/check"
 	"github.com/quorumlock/redlock/chaos/fault"
+	"github.com/quorumlock/redlock/chaos/report"
 )
 
-// runDirectedPlans runs each directed plan that needs only the given kinds of faults, and adds the results to found.
+// runDirectedPlans runs each directed plan whose faults cfg and p allow, and adds the results to found. It stops at the
+// first violation, because one mistake often fails several plans, whose advice would then mislead.
 func runDirectedPlans(ctx context.Context, cfg Config, p Player, found *Found) {
 	kinds := cfg.Chosen(p.Kinds)
 	isExcluded := func(k fault.Kind) bool { return !slices.Contains(kinds, k) }
@@ -23,16 +25,29 @@ func runDirectedPlans(ctx context.Context, cfg Config, p Player, found *Found) {
 		plan := directed.complete(directedPlanBase(found.Next(cfg).Seed, cfg))
 		plan.Faults = slices.DeleteFunc(plan.Faults, func(f fault.Fault) bool { return isExcluded(f.Kind) || len(f.Nodes) == 0 })
 		result := runAfter(ctx, cfg, p, found, plan)
-		// These plans must not reach the coverage minimums for random plans that have tested nothing.
+		// The coverage minimums show whether the random plans have tested anything, so only those plans count.
 		result.Stats = check.Stats{}
-		if result.hasViolation() {
+		if result.hasFinding(directed.exposes) {
 			result.addAdvice(fmt.Sprintf("In the plan with seed %d, %s. %s.", plan.Seed, directed.situation, directed.advice))
 		}
 		found.Add(result)
 		if cfg.Progress != nil {
 			cfg.Progress(found)
 		}
+		if result.hasViolation() {
+			return
+		}
 	}
+}
+
+// hasFinding reports whether any check has a finding of the given kind.
+func (f *Found) hasFinding(kind check.Kind) bool {
+	for _, c := range f.Checks {
+		if slices.ContainsFunc(c.Findings, func(found report.Finding) bool { return found.Kind == string(kind) }) {
+			return true
+		}
+	}
+	return false
 }
 
 // runAfter runs one plan as a continuation of the run that has produced found, and returns only the results of that

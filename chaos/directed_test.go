@@ -3,6 +3,7 @@ package chaos
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -20,6 +21,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/workload"
 	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
+	"github.com/quorumlock/redlock/redlocktest"
 )
 
 var blindUnlock = handwrittenWith(func(h *handwritten) { h.release = []string{plainDelete} })
@@ -49,18 +51,26 @@ func TestDirectedPlanCanBeReplayed(t *testing.T) {
 // Only the random plans count towards the coverage minimums. They are shortened only in a default run.
 func TestOnlyRandomPlansAddCoverage(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
-	for runs, wantTTLs := range map[int]int{0: 10, 1: 20} {
-		cfg := Config{Runs: runs, Faults: []fault.Kind{fault.Slow}}
+	for name, c := range map[string]struct {
+		cfg      Config
+		wantTTLs int
+	}{
+		"default":     {Config{}, 10},
+		"with Runs":   {Config{Runs: 1}, 20},
+		"with Floors": {Config{Floors: check.Tally{Holds: 1}}, 20},
+	} {
+		cfg := c.cfg
+		cfg.Faults = []fault.Kind{fault.Slow}
 		found := judgeOnFiveNodes(t, cfg, handwrittenWith(func(*handwritten) {}), "")
 		require.NoError(t, found.Err())
 		random := found.Worst[slices.IndexFunc(found.Worst, func(x Exhibit) bool { return x.Seed == 0 })]
 		plan, err := fault.ParsePlan(random.Header.Plan)
 		require.NoError(t, err)
-		if got := int(plan.Duration / plan.TTL); got != wantTTLs {
-			t.Errorf("Runs %d: the random plan lasts %d TTLs, want %d", runs, got, wantTTLs)
+		if got := int(plan.Duration / plan.TTL); got != c.wantTTLs {
+			t.Errorf("%s: the random plan lasts %d TTLs, want %d", name, got, c.wantTTLs)
 		}
 		if want := check.Records(random.Header, random.Records, check.Tally{}).Stats.Holds; found.Stats.Holds != want {
-			t.Errorf("Runs %d: %d acquisitions were counted, but the random plan had %d", runs, found.Stats.Holds, want)
+			t.Errorf("%s: %d acquisitions were counted, but the random plan had %d", name, found.Stats.Holds, want)
 		}
 	}
 }
@@ -105,4 +115,53 @@ func TestRecoveryPhaseKeepsTheLockContended(t *testing.T) {
 	if got := longCalls.Load(); got != int64(plan.Clients) {
 		t.Errorf("%d calls waited in the recovery phase, want %d", got, plan.Clients)
 	}
+}
+
+// Many libraries give up after a few attempts. Such a lock is not stuck while it waits for a lost release to expire.
+func TestLockWithLimitedRetriesPasses(t *testing.T) {
+	impatient := func(_ *testing.T, nodes []redis.UniversalClient) Subject {
+		lock := newHandwritten(nodes)
+		return Subject{Take: func(ctx context.Context, name string, ttl time.Duration) (*Taken, error) {
+			ctx, stop := context.WithTimeout(ctx, ttl/10)
+			defer stop()
+			return lock.take(ctx, name, ttl)
+		}}
+	}
+	require.NoError(t, judgeOnFiveNodes(t, Config{Faults: []fault.Kind{fault.Cut}}, impatient, "").Err())
+}
+
+// This lock is never granted, which says nothing about the mistakes that the first directed plan exposes.
+func TestUnrelatedFailureEndsDirectedPlansWithoutAdvice(t *testing.T) {
+	neverGranted := func(*testing.T, []redis.UniversalClient) Subject {
+		return Subject{Take: func(context.Context, string, time.Duration) (*Taken, error) { return nil, errors.New("broken") }}
+	}
+	found := judgeOnFiveNodes(t, Config{Faults: []fault.Kind{fault.Cut}}, neverGranted, "")
+	if text := fmt.Sprint(found.Err()); found.Runs != 2 || !strings.Contains(text, "broken") || strings.Contains(text, "Check that") {
+		t.Errorf("%d plans: %s", found.Runs, text)
+	}
+}
+
+// With its default timeouts, go-redis would wait out the partition and then retry successfully.
+func TestOutageFailsRequestsWithLongTimeouts(t *testing.T) {
+	inSimulatedTime(t, func(t *testing.T) {
+		fleet := redlocktest.New(t, 1, redlocktest.Piped())
+		options := fleet.Node(0).Options()
+		options.PoolSize = 1000
+		db := redis.NewClient(options)
+		defer db.Close()
+		var failures atomic.Int64
+		take := func(context.Context, string, time.Duration) (*Taken, error) {
+			if err := db.Ping(context.Background()).Err(); err != nil {
+				failures.Add(1)
+				return nil, err
+			}
+			return &Taken{Unlock: func(context.Context) error { return nil }}, nil
+		}
+		plan := failedRenewalPlan(directedPlanBase(0, Config{Size: 1, TTL: 3 * time.Second}))
+		_, err := Judge(t.Context(), fleet, Config{Plan: plan.String()}, Subject{Take: take})
+		require.NoError(t, err)
+		if failures.Load() == 0 {
+			t.Error("the outage only delayed the requests")
+		}
+	})
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -54,10 +53,10 @@ type Taken struct {
 // cfg.Faults.
 //
 // After the random plans, Judge runs short directed plans that expose common mistakes, such as an Unlock that does not
-// compare the value. [Found.Err] says what to check if one of them fails. They are skipped if cfg.Plan is set, and they
-// use only faults that cfg.Faults and the fleet allow. Most need network faults, so start real servers with
-// [redlocktest.Proxied]. If neither cfg.Runs nor cfg.Duration is set, a random plan lasts ten times cfg.TTL instead of
-// twenty, so that the whole run takes about 15 s.
+// compare the value. It stops at the first directed plan that fails, and [Found.Err] names the likely causes. These
+// plans are skipped if cfg.Plan is set, and use only faults that cfg.Faults and the fleet allow. Real servers need
+// [redlocktest.Proxied] for most of the plans. Unless cfg.Runs, cfg.Duration or cfg.Floors is set, a random plan lasts
+// ten times cfg.TTL instead of twenty, so that the whole run takes about 15 s.
 //
 // Finally, Judge runs a data loss plan, which flushes all nodes while one client holds a lock and others try to acquire
 // it. An implementation that relies only on its keys, such as a plain SET NX lock, then grants the lock to a second
@@ -90,7 +89,7 @@ func Judge(ctx context.Context, fleet *redlocktest.Fleet, cfg Config, lock Subje
 	p.Play = func(ctx context.Context, _ *testing.T, p fault.Plan) Outcome {
 		p.Fencing = p.Fencing && lock.Tokens
 		warmUp(ctx, p, locker)
-		o := inProcessStage(p, target, procs.Admins(fleet), locker, func(int) workload.Locker { return locker }).Play(ctx)
+		o := inProcessStage(p, target, procs.Admins(fleet), retryingLocker{locker}, func(int) workload.Locker { return locker }).Play(ctx)
 		// An empty name is reserved for handwritten histories.
 		o.Header.Lock = cmp.Or(lock.Name, "unnamed")
 		o.Header.RoundTrip = lock.RoundTrip
@@ -99,7 +98,7 @@ func Judge(ctx context.Context, fleet *redlocktest.Fleet, cfg Config, lock Subje
 		}
 		return Outcome(o)
 	}
-	if cfg.Runs == 0 && cfg.Duration == 0 {
+	if cfg.Runs == 0 && cfg.Duration == 0 && cfg.Floors.None() {
 		p.Plan = firstHalfOf(p.Plan)
 	}
 	found := runUntilCovered(ctx, nil, cfg, p)
@@ -131,97 +130,4 @@ func firstHalfOf(generate func(uint64, Config) fault.Plan) func(uint64, Config) 
 // discarded, because the plan itself detects a lock that is never granted.
 func warmUp(ctx context.Context, p fault.Plan, locker workload.Locker) {
 	stage.Recover(ctx, locker, "chaos/warmup", workload.How{}, stage.Bound(p), history.NewLog(nil))
-}
-
-var errNoUnlock = errors.New("chaos: Subject.Take returned a lock without an Unlock function: set Taken.Unlock or return an error")
-
-// subjectLocker adapts a Subject to workload.Locker.
-type subjectLocker struct {
-	Subject
-	ttl           time.Duration
-	missingUnlock atomic.Bool
-}
-
-// Refused always returns false, because the suite cannot interpret the errors of another library.
-func (*subjectLocker) Refused(error) bool { return false }
-
-func (s *subjectLocker) Lock(ctx context.Context, name string, how workload.How) (workload.Held, error) {
-	ttl, began := cmp.Or(how.Lease, s.ttl), time.Now()
-	takeCtx, cancel := context.WithCancel(ctx)
-	taken, err := s.Take(takeCtx, name, ttl)
-	cancel()
-	if err != nil {
-		return nil, err
-	}
-	if taken == nil || taken.Unlock == nil {
-		s.missingUnlock.Store(true)
-		return nil, errNoUnlock
-	}
-	h := &subjectLock{Taken: taken, until: taken.Until}
-	if h.until == nil {
-		ends := began.Add(ttl)
-		if taken.Lost != nil {
-			ends = began.Add(forever)
-		}
-		h.until = func() time.Time { return ends }
-	}
-	h.ctx, h.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
-	go h.watch()
-	return h, nil
-}
-
-// subjectLock adapts a Taken to workload.Held.
-type subjectLock struct {
-	*Taken
-	until  func() time.Time
-	ctx    context.Context
-	cancel context.CancelCauseFunc
-	// lostAt is when Lost was first seen to be closed.
-	lostAt atomic.Pointer[time.Time]
-}
-
-const forever = 365 * 24 * time.Hour
-
-var errNotHeld = errors.New("chaos: the lock is no longer held")
-
-// watch cancels the lock's context when the lock expires or is lost.
-func (h *subjectLock) watch() {
-	for h.Err() == nil {
-		select {
-		case <-time.After(time.Until(h.Until())):
-		case <-h.Lost:
-		case <-h.ctx.Done():
-		}
-	}
-	h.cancel(errNotHeld)
-}
-
-func (h *subjectLock) Context() context.Context { return h.ctx }
-func (h *subjectLock) Token() uint64            { return h.Taken.Token }
-
-func (h *subjectLock) Until() time.Time {
-	until := h.until()
-	if lost := h.lostAt.Load(); lost != nil && lost.Before(until) {
-		return *lost
-	}
-	return until
-}
-
-func (h *subjectLock) Err() error {
-	select {
-	case <-h.Lost:
-		now := time.Now()
-		h.lostAt.CompareAndSwap(nil, &now)
-		return errNotHeld
-	default:
-	}
-	if h.ctx.Err() != nil || !time.Now().Before(h.Until()) {
-		return errNotHeld
-	}
-	return nil
-}
-
-func (h *subjectLock) Unlock(ctx context.Context) error {
-	h.cancel(errNotHeld)
-	return h.Taken.Unlock(ctx)
 }

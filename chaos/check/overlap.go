@@ -35,22 +35,24 @@ func (r run) checkOverlap() Result {
 const maxNamedFaults = 3
 
 // withFaults appends to each finding the faults that were in effect between the start of the earlier hold and the
-// conflicting grant. Data loss comes first, because it is the usual cause. Only the few findings that a result keeps
-// are handled, because each takes a pass over the history.
+// conflicting grant. The likeliest causes come first: data loss, and then faults that last for a while. Only the few
+// findings that a result keeps are handled, because each takes a pass over the history.
 func (r run) withFaults(result Result) Result {
 	for i, f := range result.Findings {
 		granted := f.Records[len(f.Records)-1].Return
-		var dataLoss, others []string
+		var dataLoss, lasting, instant []string
 		for rec, injected := range r.faults {
 			switch {
 			case rec.Call > granted || rec.Return < f.From:
 			case injected.Kind.Forgets():
 				dataLoss = append(dataLoss, strconv.Quote(rec.Text))
+			case injected.Kind.Instant():
+				instant = append(instant, strconv.Quote(rec.Text))
 			default:
-				others = append(others, strconv.Quote(rec.Text))
+				lasting = append(lasting, strconv.Quote(rec.Text))
 			}
 		}
-		named := append(dataLoss, others...)
+		named := slices.Concat(dataLoss, lasting, instant)
 		if len(named) > maxNamedFaults {
 			named = append(named[:maxNamedFaults], "and others")
 		}

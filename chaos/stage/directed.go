@@ -9,16 +9,12 @@ import (
 	"github.com/quorumlock/redlock/chaos/workload"
 )
 
-// HolderStart returns when the holder of a directed plan calls for its lock. Faults that start with the plan are in
-// effect by then.
-func HolderStart(ttl time.Duration) time.Duration { return ttl / 20 }
-
 // assignDirected gives a client its role in a directed plan. Client 1 is the holder. The other clients start once it
 // has had time to acquire the lock, and call at even intervals. Each call makes a first attempt, so a short opportunity
 // for a double grant is used regardless of the retry interval of the lock.
 func assignDirected(p fault.Plan, client *workload.Client) {
 	if client.Number == 1 {
-		client.Phase = HolderStart(p.TTL)
+		client.Phase = p.TTL / 20 // Faults that start with the plan are in effect by then.
 		client.Hold = p.Hold
 		return
 	}
@@ -34,19 +30,19 @@ type contendedLocker struct {
 	plan fault.Plan
 }
 
-// Lock stops the other callers as soon as any call has acquired the lock, so that they cannot starve the first call.
+// Lock stops the additional callers as soon as any call has acquired the lock, so that they cannot starve its own call.
 func (l contendedLocker) Lock(ctx context.Context, name string, how workload.How) (workload.Held, error) {
 	var others sync.WaitGroup
 	defer others.Wait()
-	blocked, stop := context.WithCancel(ctx)
+	contentionCtx, stop := context.WithCancel(ctx)
 	defer stop()
 	for n := 1; n < l.plan.Clients; n++ {
 		others.Go(func() {
-			workload.Idle(blocked, l.plan.TTL/30*time.Duration(n))
-			if blocked.Err() != nil {
+			workload.Idle(contentionCtx, l.plan.TTL/30*time.Duration(n))
+			if contentionCtx.Err() != nil {
 				return
 			}
-			if lock, err := l.Locker.Lock(blocked, name, how); err == nil {
+			if lock, err := l.Locker.Lock(contentionCtx, name, how); err == nil {
 				stop()
 				_ = lock.Unlock(ctx)
 			}
