@@ -199,6 +199,10 @@ func (bc *boundsChecker) findOvertaker(c *call, wait interval) bool {
 	} else if c.gaveUp() {
 		wait.to -= bc.leavesQueuesWithin(c)
 	}
+	if c.Failed > 0 {
+		// The client no longer waits while it closes its Locker, which an unresponsive node delays by two node timeouts.
+		wait.to = min(wait.to, c.Failed-bc.leavesQueuesWithin(c))
+	}
 	index := bc.indexes[c.Name]
 	later := index.order.overtaker(c.Mode, wait.from, bc.bounds)
 	for later != nil && later.served < wait.to && bc.tookSparePermit(c, later) {

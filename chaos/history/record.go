@@ -141,6 +141,10 @@ type Record struct {
 	// in histories from earlier versions.
 	Timeout time.Duration `json:"timeout,omitempty"`
 
+	// Failed is when the acquisition failed, if the client then closed its Locker. Return includes the time for Close. It
+	// applies to Try records, and is never set in histories from earlier versions.
+	Failed time.Duration `json:"failed,omitempty"`
+
 	// Features lists the features used by a Hold or Try, under the same names as in plans.
 	Features []string `json:"features,omitempty"`
 	// Early indicates that the lock was lost before its Lease or MaxHold had elapsed, for a reason other than Close. It

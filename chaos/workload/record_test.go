@@ -3,6 +3,7 @@ package workload
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/quorumlock/redlock/chaos/history"
@@ -43,4 +44,29 @@ func TestDowngradeRecordsRetriesOnce(t *testing.T) {
 	if recorded != retries {
 		t.Errorf("the history has %d retries, want %d", recorded, retries)
 	}
+}
+
+// slowCloser is a Locker whose calls fail after a second, and whose Close takes a minute.
+type slowCloser struct{ Redlock }
+
+func (slowCloser) Lock(context.Context, string, How) (Held, error) {
+	time.Sleep(time.Second)
+	return nil, context.Canceled
+}
+
+func (slowCloser) Close() error {
+	time.Sleep(time.Minute)
+	return nil
+}
+
+// The progress check would otherwise treat a client that is closing its Locker as a waiter.
+func TestBriefRecordsFailureBeforeClose(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		locker := Brief{Open: func() (Closer, error) { return slowCloser{}, nil }}
+		c := Client{Patience: time.Hour, Locker: locker, Log: history.NewLog(nil)}
+		_, r := c.Acquire(t.Context(), "a", How{})
+		if r.Failed != time.Second || r.Return != time.Second+time.Minute {
+			t.Errorf("the call failed at %v and returned at %v, want 1s and 1m1s", r.Failed, r.Return)
+		}
+	})
 }

@@ -161,6 +161,9 @@ func (b Brief) Lock(ctx context.Context, name string, how How) (Held, error) {
 	}
 	lock, err := l.Lock(ctx, name, how)
 	if err != nil {
+		if how.failed != nil {
+			*how.failed = time.Now()
+		}
 		return nil, errors.Join(err, l.Close())
 	}
 	return briefLock{lock, l}, nil
