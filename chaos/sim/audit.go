@@ -54,7 +54,7 @@ func (w *world) recordViolations(state redlock.State) {
 	defer w.mu.Unlock()
 	checkValue := func(value string, nodes []int) {
 		// If the faults of the plan can undo a release, a value on a majority is treated like a value on a minority.
-		mayReappear := mayUndoReleases(w.plan) || w.mayReappearFromBackup(value)
+		mayReappear := mayUndoReleases(w.plan) || w.mayReappearFromBackup(value) || w.mayReappearAfterReplacement(value)
 		onMajority := len(nodes) >= quorum.Majority(w.plan.Nodes) && !mayReappear
 		if why := w.violation(state.Name, value, onMajority); why != "" {
 			w.record(history.Record{Kind: history.Leftover, Name: state.Name, Nodes: nodes, Text: why})
@@ -109,6 +109,14 @@ func mayUndoReleases(p fault.Plan) bool {
 		foundAt = loss.At + loss.For + stage.Settling
 	}
 	return false
+}
+
+// mayReappearAfterReplacement reports whether a failover may have undone a Resume or Downgrade of a value. Lockers do
+// not release such a value on the new master, because it may be all that protects a detached lock. The caller must hold
+// w.mu.
+func (w *world) mayReappearAfterReplacement(value string) bool {
+	hasReplacedIt := func(l *locker) bool { return l.ledger.hasReplaced(value) }
+	return fault.Has(w.plan, fault.Failover, fault.EndpointFailover) && slices.ContainsFunc(w.lockers, hasReplacedIt)
 }
 
 // nodesWith returns the numbers of the nodes that have a value.

@@ -3,9 +3,11 @@ package sim
 import (
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/history"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 // exclusiveLeasePlan returns a plan in which clients contend for exclusive leases of an hour, on three nodes.
@@ -57,5 +59,31 @@ func TestEnoughLeasePlansAreAuditedStrictly(t *testing.T) {
 	}
 	if strict < all/3 || strictWithBackups < all/40 {
 		t.Errorf("of %d plans with leases, only %d are audited strictly, %d of them with backups", all, strict, strictWithBackups)
+	}
+}
+
+// A lease that the application no longer holds is still on the only node. That is a leftover, unless a failover may
+// have undone the replacement of this very value.
+func TestAuditOfReplacedValue(t *testing.T) {
+	const value = "v:locker-1"
+	for title, c := range map[string]struct {
+		kind         fault.Kind
+		replaced     string
+		wantLeftover bool
+	}{
+		"failover":                   {kind: fault.Failover, replaced: value},
+		"another value was replaced": {kind: fault.Failover, replaced: "w:locker-1", wantLeftover: true},
+		"no failover":                {kind: fault.Slow, replaced: value, wantLeftover: true},
+	} {
+		w := newWorld(fault.Plan{Nodes: 1, Leases: true, Faults: []fault.Fault{{Kind: c.kind, Nodes: []int{1}}}})
+		w.log = history.NewLog(nil)
+		owner := newLedger(1, time.Second)
+		owner.recordHold(fakeLock{value: value}, history.Record{})
+		owner.replaced[c.replaced] = true
+		w.lockers = []*locker{{ledger: owner}}
+		w.recordViolations(redlock.State{Nodes: []redlock.NodeState{{Value: value}}})
+		if got := w.log.Records(); (len(got) > 0) != c.wantLeftover {
+			t.Errorf("%s: got the leftovers %+v", title, got)
+		}
 	}
 }

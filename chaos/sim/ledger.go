@@ -31,8 +31,10 @@ type ledger struct {
 	mu sync.Mutex
 	// requested holds the values that the Locker has asked a node to keep for longer than the MaxTTL.
 	requested map[string]bool
-	returned  map[string]leaseState
-	killed    bool
+	// replaced holds the values that the Locker has asked a node to replace, for Resume or Downgrade.
+	replaced map[string]bool
+	returned map[string]leaseState
+	killed   bool
 	// unreleased lists the names that may remain locked, according to an error that the application has received.
 	unreleased []string
 }
@@ -51,7 +53,7 @@ const (
 func newLedger(lockerNumber int, maxTTL time.Duration) *ledger {
 	return &ledger{
 		meta: fmt.Sprint("locker-", lockerNumber), maxTTL: maxTTL,
-		requested: make(map[string]bool), returned: make(map[string]leaseState),
+		requested: make(map[string]bool), replaced: make(map[string]bool), returned: make(map[string]leaseState),
 	}
 }
 
@@ -63,6 +65,9 @@ func (l *ledger) recordCommand(words []any) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, req := range command.Requests {
+		if req.Op == protocol.OpResume {
+			l.replaced[protocol.ResumeOf(&req).OldValue] = true
+		}
 		setsKey := protocol.MaySetKey(&req) || protocol.IsExtension(req.Op)
 		if l.killed || !setsKey || req.TTL <= l.maxTTL {
 			continue
@@ -113,6 +118,13 @@ func (l *ledger) recordFailedResume(name string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.unreleased = append(l.unreleased, name)
+}
+
+// hasReplaced reports whether the Locker has tried to replace a value, which may belong to another Locker.
+func (l *ledger) hasReplaced(value string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.replaced[value]
 }
 
 // wasReturned reports whether a caller has received a lease with the given value.
