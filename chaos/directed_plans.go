@@ -28,7 +28,8 @@ var directedPlans = []directedPlan{
 		exposes:   check.DoubleGrant,
 		situation: "the holder calls Unlock after more than a TTL",
 		advice: "Check that a key is deleted only if it has the caller's unique value, that the validity counts from " +
-			"before the request, and that the lock is renewed for as long as it is reported as held",
+			"before the request, and that the lock is renewed for as long as it is reported as held. Many calls " +
+			"compete in this plan, so also check that the acquisition is atomic, and fails after an error",
 		complete: lateUnlockPlan,
 	},
 	{
