@@ -158,7 +158,11 @@ func (bc *boundsChecker) reservation(index *callIndex, d *demand, idle interval)
 		}
 		untilServed := set.served - idle.from
 		untilLastServed = max(untilLastServed, untilServed)
-		length := min(bc.enqueue+bc.reservationOf(set, idle)+bc.grant, untilServed)
+		reserved := bc.reservationOf(set, idle)
+		if reserved > bc.shortReservation {
+			reserved += bc.reservedBeforeRejoining(set, idle)
+		}
+		length := min(bc.enqueue+reserved+bc.grant, untilServed)
 		if set.uses(fault.FairFeature) {
 			fair = max(fair, length)
 		} else {
@@ -204,6 +208,25 @@ func (bc *boundsChecker) reservationOf(set *call, idle interval) time.Duration {
 		reserved *= reservationGrowth
 	}
 	return min(reserved, max(bc.ttl, laterReservation)) + bc.grace
+}
+
+// reservedBeforeRejoining returns how much of a short reservation may precede the long reservation of a set.
+//
+// A set that has given way at one lock can reserve a second lock while it waits for the holder of a third. If that holder
+// releases before the short reservation ends, the set rejoins the first queue and starts its long reservation, without
+// yielding the second lock in between (R14). A Fair set keeps its current reservation instead.
+func (bc *boundsChecker) reservedBeforeRejoining(set *call, idle interval) (longest time.Duration) {
+	if set.Set < 3 || set.Call >= idle.from || set.uses(fault.FairFeature) {
+		return 0
+	}
+	short := firstReservation + bc.grace
+	for _, name := range bc.namesOf(set) {
+		writer := bc.indexes[name].writerAt(idle.from)
+		if writer != nil && writer.blocksUntil <= idle.from+bc.enqueue+short {
+			longest = max(longest, writer.blocksUntil-idle.from)
+		}
+	}
+	return min(longest, short)
 }
 
 // fairReservation returns the longest reservation of a Fair set after the given wait. Such a reservation grows without
