@@ -111,12 +111,22 @@ func mayUndoReleases(p fault.Plan) bool {
 	return false
 }
 
-// mayReappearAfterReplacement reports whether a failover may have undone a Resume or Downgrade of a value. Lockers do
-// not release such a value on the new master, because it may be all that protects a detached lock. The caller must hold
-// w.mu.
+// mayReappearAfterReplacement reports whether a failover of a majority may have undone a Resume or Downgrade of a value.
+// Lockers do not release such a value on the new master, because it may be all that protects a detached lock. The caller
+// must hold w.mu.
 func (w *world) mayReappearAfterReplacement(value string) bool {
-	hasReplacedIt := func(l *locker) bool { return l.ledger.hasReplaced(value) }
-	return fault.Has(w.plan, fault.Failover, fault.EndpointFailover) && slices.ContainsFunc(w.lockers, hasReplacedIt)
+	for _, f := range w.plan.Faults {
+		isFailover := f.Kind == fault.Failover || f.Kind == fault.EndpointFailover
+		if !isFailover || len(f.Nodes) < quorum.Majority(w.plan.Nodes) {
+			continue
+		}
+		for _, l := range w.lockers {
+			if at := l.ledger.replacedAt(value); !at.IsZero() && w.log.At(at) <= f.At+f.By+f.For {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // nodesWith returns the numbers of the nodes that have a value.

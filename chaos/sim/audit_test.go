@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -62,26 +63,30 @@ func TestEnoughLeasePlansAreAuditedStrictly(t *testing.T) {
 	}
 }
 
-// A lease that the application no longer holds is still on the only node. That is a leftover, unless a failover may
-// have undone the replacement of this very value.
+// A lease that the application no longer holds is still on all nodes. That is a leftover, unless a failover may have
+// undone the replacement of this very value. The fault affects node 1 and ends after a minute.
 func TestAuditOfReplacedValue(t *testing.T) {
 	const value = "v:locker-1"
 	for title, c := range map[string]struct {
-		kind         fault.Kind
-		replaced     string
-		wantLeftover bool
+		kind          fault.Kind
+		nodes         int
+		replaced      string
+		replacedAfter time.Duration
+		wantLeftover  bool
 	}{
-		"failover":                   {kind: fault.Failover, replaced: value},
-		"another value was replaced": {kind: fault.Failover, replaced: "w:locker-1", wantLeftover: true},
-		"no failover":                {kind: fault.Slow, replaced: value, wantLeftover: true},
+		"failover":                    {kind: fault.Failover, nodes: 1, replaced: value},
+		"another value was replaced":  {kind: fault.Failover, nodes: 1, replaced: "w:locker-1", wantLeftover: true},
+		"replaced after the failover": {kind: fault.Failover, nodes: 1, replaced: value, replacedAfter: time.Hour, wantLeftover: true},
+		"failover of a minority":      {kind: fault.Failover, nodes: 3, replaced: value, wantLeftover: true},
+		"no failover":                 {kind: fault.Slow, nodes: 1, replaced: value, wantLeftover: true},
 	} {
-		w := newWorld(fault.Plan{Nodes: 1, Leases: true, Faults: []fault.Fault{{Kind: c.kind, Nodes: []int{1}}}})
+		w := newWorld(fault.Plan{Nodes: c.nodes, Leases: true, Faults: []fault.Fault{{Kind: c.kind, For: time.Minute, Nodes: []int{1}}}})
 		w.log = history.NewLog(nil)
 		owner := newLedger(1, time.Second)
 		owner.recordHold(fakeLock{value: value}, history.Record{})
-		owner.replaced[c.replaced] = true
+		owner.replaced[c.replaced] = time.Now().Add(c.replacedAfter)
 		w.lockers = []*locker{{ledger: owner}}
-		w.recordViolations(redlock.State{Nodes: []redlock.NodeState{{Value: value}}})
+		w.recordViolations(redlock.State{Nodes: slices.Repeat([]redlock.NodeState{{Value: value}}, c.nodes)})
 		if got := w.log.Records(); (len(got) > 0) != c.wantLeftover {
 			t.Errorf("%s: got the leftovers %+v", title, got)
 		}

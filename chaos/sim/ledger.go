@@ -31,8 +31,8 @@ type ledger struct {
 	mu sync.Mutex
 	// requested holds the values that the Locker has asked a node to keep for longer than the MaxTTL.
 	requested map[string]bool
-	// replaced holds the values that the Locker has asked a node to replace, for Resume or Downgrade.
-	replaced map[string]bool
+	// replaced holds the time at which the Locker first asked a node to replace each value, as Resume and Downgrade do.
+	replaced map[string]time.Time
 	returned map[string]leaseState
 	killed   bool
 	// unreleased lists the names that may remain locked, according to an error that the application has received.
@@ -53,7 +53,7 @@ const (
 func newLedger(lockerNumber int, maxTTL time.Duration) *ledger {
 	return &ledger{
 		meta: fmt.Sprint("locker-", lockerNumber), maxTTL: maxTTL,
-		requested: make(map[string]bool), replaced: make(map[string]bool), returned: make(map[string]leaseState),
+		requested: make(map[string]bool), replaced: make(map[string]time.Time), returned: make(map[string]leaseState),
 	}
 }
 
@@ -65,8 +65,8 @@ func (l *ledger) recordCommand(words []any) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, req := range command.Requests {
-		if req.Op == protocol.OpResume {
-			l.replaced[protocol.ResumeOf(&req).OldValue] = true
+		if old := protocol.ResumeOf(&req).OldValue; req.Op == protocol.OpResume && l.replaced[old].IsZero() {
+			l.replaced[old] = time.Now()
 		}
 		setsKey := protocol.MaySetKey(&req) || protocol.IsExtension(req.Op)
 		if l.killed || !setsKey || req.TTL <= l.maxTTL {
@@ -120,8 +120,8 @@ func (l *ledger) recordFailedResume(name string) {
 	l.unreleased = append(l.unreleased, name)
 }
 
-// hasReplaced reports whether the Locker has tried to replace a value, which may belong to another Locker.
-func (l *ledger) hasReplaced(value string) bool {
+// replacedAt returns when the Locker tried to replace a value, or the zero time. The value may belong to another Locker.
+func (l *ledger) replacedAt(value string) time.Time {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.replaced[value]
