@@ -23,6 +23,7 @@ type Subject struct {
 	Name string
 	// Take acquires the named lock, blocking until it succeeds or ctx is cancelled. The lock expires after ttl unless
 	// it is renewed. ctx is also cancelled when Take returns, so the lifetime of the lock must not depend on it.
+	// Take may also give up earlier with an error. A lock counts as stuck only if repeated calls fail.
 	Take func(ctx context.Context, name string, ttl time.Duration) (*Taken, error)
 	// Tokens indicates that every lock has a fencing token, and enables the fencing checks (C2).
 	Tokens bool
@@ -53,10 +54,12 @@ type Taken struct {
 // cfg.Faults.
 //
 // After the random plans, Judge runs short directed plans that expose common mistakes, such as an Unlock that does not
-// compare the value. It stops at the first directed plan that fails, and [Found.Err] names the likely causes. These
-// plans are skipped if cfg.Plan is set, and use only faults that cfg.Faults and the fleet allow. Real servers need
-// [redlocktest.Proxied] for most of the plans. Unless cfg.Runs, cfg.Duration or cfg.Floors is set, a random plan lasts
-// ten times cfg.TTL instead of twenty, so that the whole run takes about 15 s.
+// compare the value. It stops at the first directed plan that fails. If the failure matches one of those mistakes,
+// [Found.Err] says what to check. These plans are skipped if cfg.Plan is set, and use only faults that cfg.Faults and
+// the fleet allow. Real servers need [redlocktest.Proxied] for most of the plans.
+//
+// Unless cfg.Runs, cfg.Duration or cfg.Floors is set, a random plan lasts ten times cfg.TTL instead of twenty. The whole
+// run then takes about 15 s with the default TTL.
 //
 // Finally, Judge runs a data loss plan, which flushes all nodes while one client holds a lock and others try to acquire
 // it. An implementation that relies only on its keys, such as a plain SET NX lock, then grants the lock to a second
