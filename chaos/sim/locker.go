@@ -82,6 +82,11 @@ func (l *locker) heir() *redlock.Locker {
 		// The other process might end while the lock is held, which the holder would not expect.
 		return l.Locker
 	}
+	if fault.Has(w.plan, fault.KillClient) && fault.Has(w.plan, fault.Sleep) {
+		// The Locker of a killed process is closed, and no longer follows suspensions. If the holder outlived it, the
+		// history would use a stale Until, although the lock's context had long been cancelled.
+		return l.Locker
+	}
 	if w.plan.Leases {
 		return l.Locker // A ledger knows only the requests of its own Locker.
 	}
