@@ -225,6 +225,7 @@ func TestFlushHitContendedLock(t *testing.T) {
 
 // A lock without a restart guard fails because of the flush, and passes with the faults that the error recommends.
 func TestErrorExplainsHowToExcludeDataLoss(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
 	unguarded := handwrittenWith(func(h *handwritten) { h.acquire = []string{setIfFree} })
 	text := fmt.Sprint(judgeOnFiveNodes(t, Config{}, unguarded, "").Err())
 	_, advice, _ := strings.Cut(text, "set Config.Faults to []fault.Kind{")

@@ -28,6 +28,7 @@ var blindUnlock = handwrittenWith(func(h *handwritten) { h.release = []string{pl
 
 // A lock may tolerate only some faults, so the directed plans must inject no others. A late Unlock needs none.
 func TestDirectedPlansUseOnlyTheChosenFaults(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
 	found := judgeOnFiveNodes(t, Config{Faults: []fault.Kind{fault.Pause}}, blindUnlock, "")
 	if injected := slices.Collect(maps.Keys(found.Matrix)); len(injected) != 1 || !strings.HasPrefix(injected[0], "pause|") {
 		t.Errorf("injected %q", injected)
@@ -38,6 +39,7 @@ func TestDirectedPlansUseOnlyTheChosenFaults(t *testing.T) {
 }
 
 func TestDirectedPlanCanBeReplayed(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
 	dir := t.TempDir()
 	judgeOnFiveNodes(t, Config{Dir: dir}, blindUnlock, "In the plan with seed 1,")
 	cfg, err := Load(dir+"/nodes-1.plan", Config{})
@@ -77,6 +79,7 @@ func TestOnlyRandomPlansAddCoverage(t *testing.T) {
 
 // This lock has no timeouts of its own, so go-redis would send its release again after the partition.
 func TestReleaseIsLostDespiteRetries(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
 	withoutTTL := func(_ *testing.T, nodes []redis.UniversalClient) Subject {
 		take := func(ctx context.Context, name string, _ time.Duration) (*Taken, error) {
 			value := rand.Text()
@@ -119,6 +122,7 @@ func TestRecoveryPhaseKeepsTheLockContended(t *testing.T) {
 
 // Many libraries give up after a few attempts. Such a lock is not stuck while it waits for a lost release to expire.
 func TestLockWithLimitedRetriesPasses(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
 	impatient := func(_ *testing.T, nodes []redis.UniversalClient) Subject {
 		lock := newHandwritten(nodes)
 		return Subject{Take: func(ctx context.Context, name string, ttl time.Duration) (*Taken, error) {
@@ -132,6 +136,7 @@ func TestLockWithLimitedRetriesPasses(t *testing.T) {
 
 // This lock is never granted, which says nothing about the mistakes that the first directed plan exposes.
 func TestUnrelatedFailureEndsDirectedPlansWithoutAdvice(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
 	neverGranted := func(*testing.T, []redis.UniversalClient) Subject {
 		return Subject{Take: func(context.Context, string, time.Duration) (*Taken, error) { return nil, errors.New("broken") }}
 	}
