@@ -85,21 +85,21 @@ func TestLimitsOfTheLibrary(t *testing.T) {
 func TestLimitsOfPlansAndHistories(t *testing.T) {
 	load := fmt.Sprintf("%s; %s on `sim`, %s", withCommas(fault.MaxLoad), withCommas(fault.MaxSimLoad), withCommas(fault.MaxStackLoad))
 	for input, limit := range map[string]string{
-		"`chaos --nodes`":                 fmt.Sprint(fault.MaxNodes, " nodes"),
-		"Plan file":                       fmt.Sprint(fault.MaxPlanSize>>20, " MiB"),
-		"Plan line":                       fmt.Sprint(fault.MaxLineSize>>10, " KiB"),
-		"`nodes`, `Config.Size`":          "1 to " + withCommas(fault.MaxNodes),
-		"`clients`":                       "1 to " + withCommas(fault.MaxClients) + "; " + withCommas(fault.MaxProcesses),
-		"`permits`":                       "0 to " + withCommas(fault.MaxPermits),
-		"`names`":                         "1 to " + withCommas(fault.MaxNames),
-		"`ttl`, `Config.TTL`":             fmt.Sprintf("%d ms to %.0f h", fault.ShortestTTL.Milliseconds(), fault.LongestTTL.Hours()),
-		"`maxttl`, `minquarantine`":       withCommas(fault.MaxTTLRatio) + " times",
-		"`duration`, `rest`, `hold`, fault times": fmt.Sprintf("%.0f days", fault.MaxDuration.Hours()/24),
+		"`chaos --nodes`":           fmt.Sprint(fault.MaxNodes, " nodes"),
+		"Plan file":                 fmt.Sprint(fault.MaxPlanSize>>20, " MiB"),
+		"Plan line":                 fmt.Sprint(fault.MaxLineSize>>10, " KiB"),
+		"`nodes`, `Config.Size`":    "1 to " + withCommas(fault.MaxNodes),
+		"`clients`":                 "1 to " + withCommas(fault.MaxClients) + "; " + withCommas(fault.MaxProcesses),
+		"`permits`":                 "0 to " + withCommas(fault.MaxPermits),
+		"`names`":                   "1 to " + withCommas(fault.MaxNames),
+		"`ttl`, `Config.TTL`":       fmt.Sprintf("%d ms to %.0f h", fault.ShortestTTL.Milliseconds(), fault.LongestTTL.Hours()),
+		"`maxttl`, `minquarantine`": withCommas(fault.MaxTTLRatio) + " times",
+		"`duration`, `rest`, `hold`, fault times":  fmt.Sprintf("%.0f days", fault.MaxDuration.Hours()/24),
 		"`nodes` × `clients` × `duration` / `ttl`": load,
-		"Faults per plan":     withCommas(fault.MaxFaults),
-		"History file":        fmt.Sprint(history.MaxFileSize>>20, " MiB"),
-		"Records per history": withCommas(history.MaxRecords) + ", of which " + withCommas(fault.MaxFaults),
-		"History line":        fmt.Sprintf("%d MiB, and %d nodes", history.MaxLineSize>>20, fault.MaxNodes),
+		"Faults per plan":                          withCommas(fault.MaxFaults),
+		"History file":                             fmt.Sprint(history.MaxFileSize>>20, " MiB"),
+		"Records per history":                      withCommas(history.MaxRecords) + ", of which " + withCommas(fault.MaxFaults),
+		"History line":                             fmt.Sprintf("%d MiB, and %d nodes", history.MaxLineSize>>20, fault.MaxNodes),
 	} {
 		assertLimitDocumented(t, "docs/internals/chaos.md", input, limit)
 	}
