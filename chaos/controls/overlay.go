@@ -76,7 +76,7 @@ func overlay(module, dir string, controls []Control) (string, error) {
 
 // scriptLoader is the Go file that reads the embedded Lua scripts. An overlay cannot hold several versions
 // of an embedded file, so the edited scripts are substituted where they are read.
-const scriptLoader = "internal/redis/wire/scripts.go"
+const scriptLoader = "internal/redis/wire/luafiles.go"
 
 // interceptScripts adds to texts a version of scriptLoader that runs the Go statements in substitutions
 // before it reads a script.

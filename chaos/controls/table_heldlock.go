@@ -10,7 +10,7 @@ var heldLockControls = []Control{
 		By:     check.DoubleGrant,
 		Search: stack,
 		Edits: []Edit{
-			replace("internal/redis/wire/lua/release.lua", "elseif holder ~= value then", "elseif not holder then"),
+			replace("internal/redis/wire/lua/locks/release.lua", "elseif holder ~= value then", "elseif not holder then"),
 		},
 	},
 	{
@@ -108,7 +108,7 @@ var heldLockControls = []Control{
 		By:     check.EarlyGrant,
 		Search: stack,
 		Edits: []Edit{
-			replace("internal/redis/wire/lua/expire.lua",
+			replace("internal/redis/wire/lua/locks/release-to-placeholder.lua",
 				"redis.call('SET', key, ARGV[2], 'PX', ARGV[3])",
 				"redis.call('DEL', key)"),
 		},
@@ -119,7 +119,7 @@ var heldLockControls = []Control{
 		By:     check.Stuck,
 		Search: stack,
 		Edits: []Edit{
-			replace("internal/redis/wire/lua/expire.lua",
+			replace("internal/redis/wire/lua/locks/release-to-placeholder.lua",
 				"redis.call('SET', key, ARGV[2], 'PX', ARGV[3])",
 				"redis.call('SET', key, ARGV[2])"),
 		},
@@ -146,7 +146,7 @@ var heldLockControls = []Control{
 		By:     check.Stuck,
 		Search: stack,
 		Edits: []Edit{
-			replace("internal/redis/wire/lua/lib/readers.lua",
+			replace("internal/redis/wire/lua/locks/readers.lua",
 				"  local readers, last = readers_key(key),",
 				"  ttl = 1e9\n  local readers, last = readers_key(key),"),
 		},
@@ -176,7 +176,7 @@ var heldLockControls = []Control{
 		By:     check.TooMany,
 		Search: stack,
 		Edits: []Edit{
-			replace("internal/redis/wire/lua/acquire.lua",
+			replace("internal/redis/wire/lua/locks/acquire.lua",
 				"local admits_readers = false",
 				"local admits_readers = false\n"+
 					"  for slot = 0, 1 do\n"+

@@ -27,7 +27,7 @@ var longLockControls = []Control{
 		Breaks: "a node that grants a lock whose TTL exceeds the MaxTTL records it in its list of long locks",
 		By:     check.DoubleGrant,
 		Edits: []Edit{
-			replace("internal/redis/wire/lua/lib/guard.lua", "epoch.floor, epoch.max_ttl", "epoch.floor, math.huge"),
+			replace("internal/redis/wire/lua/guard/guard.lua", "epoch.floor, epoch.max_ttl", "epoch.floor, math.huge"),
 		},
 	},
 	{
@@ -36,7 +36,7 @@ var longLockControls = []Control{
 		By:     check.DoubleGrant,
 		Search: sim,
 		Edits: []Edit{
-			replace("internal/redis/wire/lua/copylong.lua", "  list_long_lock(key, value, ttl, ARGV[4])", ""),
+			replace("internal/redis/wire/lua/longlocks/copy-long-locks.lua", "  list_long_lock(key, value, ttl, ARGV[4])", ""),
 			replace("internal/test/model/longlocks.go", "s.listLongLock(lock.Key, lock.Value, ttl)", ""),
 		},
 	},
@@ -46,7 +46,7 @@ var longLockControls = []Control{
 		By:     check.DoubleGrant,
 		Search: sim,
 		Edits: []Edit{
-			replace("internal/redis/wire/lua/extend.lua", "    list_long_lock(key, value, ttl, ARGV[6])", ""),
+			replace("internal/redis/wire/lua/locks/extend.lua", "    list_long_lock(key, value, ttl, ARGV[6])", ""),
 			replace("internal/test/model/locks.go", "s.listLongLock(req.Key, req.Value, toMillis(req.TTL))", ""),
 		},
 	},
@@ -55,7 +55,7 @@ var longLockControls = []Control{
 		Breaks: "a non-voting node does not confirm extensions longer than the MaxTTL",
 		By:     check.DoubleGrant,
 		Edits: []Edit{
-			replace("internal/redis/wire/lua/extend.lua", "(is_long or not left) and vote_once()", "not left and vote_once()"),
+			replace("internal/redis/wire/lua/locks/extend.lua", "(is_long or not left) and vote_once()", "not left and vote_once()"),
 		},
 	},
 	{

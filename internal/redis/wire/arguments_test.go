@@ -198,6 +198,6 @@ func TestAskVoteUsesTheGuardOfTheClient(t *testing.T) {
 	for _, witness := range []bool{false, true} {
 		command := AskVote(&protocol.Rules{Guard: true, Witness: witness, N: 3, Namespace: "shop:"}, MayEvict)
 		require.Equal(t, "keys and arguments", fmt.Sprintln(command[2:]...), "1 shop:redlock:epoch 3 may shop: \n")
-		require.Equal(t, "the script includes the witness check", strings.Contains(command[1].(string), loadLuaFiles("readonlywitness")), witness)
+		require.Equal(t, "the script includes the witness check", strings.Contains(command[1].(string), loadLuaFiles("read-only-witness")), witness)
 	}
 }

@@ -1,8 +1,7 @@
 // Package wire translates between the requests of package protocol and Redis commands. It does no I/O.
 //
-// Each operation is one Lua script in the lua directory. The script's header lists its keys, arguments and result.
-// lua/lib contains the fragments that scripts include. lua/fast contains the fast paths, which handle a script's common
-// case more cheaply, and their helpers. The table in operations.go maps each operation to its script:
+// Each operation is one Lua script, which is assembled from the files that lua/README.md describes. The table in
+// operations.go maps each operation to its script:
 //
 //   - An [Encoder] writes the EVALSHA command for a request, and [ParseCommand] parses such a command. Both use the
 //     operation's argument function, so they stay consistent.

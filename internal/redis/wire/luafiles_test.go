@@ -4,12 +4,9 @@ import (
 	"io/fs"
 	"os"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // luaFile is one Lua file of this package. name omits the directory and the extension.
@@ -19,7 +16,7 @@ type luaFile struct{ path, name, text string }
 func mustReadLuaFiles(t *testing.T) []luaFile {
 	t.Helper()
 	var files []luaFile
-	err := fs.WalkDir(os.DirFS("."), scriptFolder, func(file string, _ fs.DirEntry, err error) error {
+	err := fs.WalkDir(os.DirFS("."), "lua", func(file string, _ fs.DirEntry, err error) error {
 		name, isLua := strings.CutSuffix(path.Base(file), ".lua")
 		if err != nil || !isLua {
 			return err
@@ -36,42 +33,22 @@ func mustReadLuaFiles(t *testing.T) []luaFile {
 
 // assembledScripts returns the source of every variant of every script.
 func assembledScripts() []string {
-	scripts := []scriptVariants{askVoteScript, askWitnessScript, recountScript, rollCallScript}
-	for _, operation := range operations {
-		if operation.infoSection == "" {
-			scripts = append(scripts, operation.script)
-		}
-	}
-	assembled := []string{missingCommandsLua(), voidEpochLua()}
-	for _, variants := range scripts {
-		for _, assemble := range variants {
-			assembled = append(assembled, assemble().source)
-		}
+	var assembled []string
+	for v := range variantCount {
+		assembled = append(assembled, sourcesOf(v)...)
 	}
 	return assembled
 }
 
-// A file that ends the body of a script belongs in lua. A file whose header comment declares it part of a fast path
-// belongs in lua/fast. Every other included file belongs in lua/lib.
-func TestLuaFilesAreInTheirFolders(t *testing.T) {
+func TestEveryLuaFileIsUsed(t *testing.T) {
 	t.Parallel()
-	fastPathHeader := regexp.MustCompile(`^-- (This is the|This file has the|The) fast path`)
 	scripts := assembledScripts()
 	for _, file := range mustReadLuaFiles(t) {
 		code := loadLuaFile(file.name)
 		includesFile := func(script string) bool { return strings.Contains(script, code) }
-		endsWithFile := func(script string) bool { return strings.HasSuffix(strings.TrimSuffix(script, ScriptEnd), code) }
-		wantDir := libraryFolder
-		switch {
-		case !slices.ContainsFunc(scripts, includesFile):
-			t.Errorf("no script of assembledScripts includes %s", file.path)
-			continue
-		case slices.ContainsFunc(scripts, endsWithFile):
-			wantDir = scriptFolder
-		case fastPathHeader.MatchString(file.text):
-			wantDir = fastPathFolder
+		if !slices.ContainsFunc(scripts, includesFile) {
+			t.Errorf("no script of sourcesOf includes %s", file.path)
 		}
-		require.Equal(t, "the directory of "+file.path, path.Dir(file.path), wantDir)
 	}
 }
 

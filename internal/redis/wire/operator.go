@@ -10,18 +10,22 @@ import (
 )
 
 var (
-	askVoteScript    = newScript(include("readonly"), voteLua, include("askvote"))
-	askWitnessScript = newScript(include("readonly", "readonlywitness"), voteLua, include("askvote"))
-	recountScript    = newScript(voteLua, include("recount"))
+	askVoteScript    = newScript(include("read-only"), voteLua, include("report-vote"))
+	askWitnessScript = newScript(include("read-only", "read-only-witness"), voteLua, include("report-vote"))
+	recountScript    = newScript(voteLua, include("recount-replicas"))
 )
 
 // AskVote returns a command that asks whether a node votes for a client with these rules. It changes nothing.
 func AskVote(rules *protocol.Rules, eviction EvictionState) []any {
-	script := askVoteScript
-	if rules.Witness {
-		script = askWitnessScript
-	}
+	script := askVoteScriptFor(variantFor(rules))
 	return commandOnEpoch(script, rules, protocol.LayoutOf(rules).Code(), string(eviction))
+}
+
+func askVoteScriptFor(v variant) scriptVariants {
+	if v == witnessVariant || v == slotWitnessVariant {
+		return askWitnessScript
+	}
+	return askVoteScript
 }
 
 // VoteReport is the result of [AskVote].

@@ -7,7 +7,7 @@ import (
 	"github.com/quorumlock/redlock/internal/protocol"
 )
 
-var rollCallScript = newScript(voteLua, include("ttls", "rollcall"))
+var rollCallScript = newScript(voteLua, include("ttl-record", "roll-call"))
 
 // RollCallStep says what a client wants of rollcall.lua.
 type RollCallStep string

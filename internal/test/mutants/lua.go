@@ -15,7 +15,7 @@ import (
 const (
 	// luaDir has the library's Lua files, and luaLoader is the Go file that embeds and reads them.
 	luaDir    = "internal/redis/wire/lua"
-	luaLoader = "internal/redis/wire/scripts.go"
+	luaLoader = "internal/redis/wire/luafiles.go"
 )
 
 // luaTestDirs are the packages that test the scripts directly. A server does not report which lines a test reaches, so

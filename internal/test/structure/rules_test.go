@@ -55,6 +55,7 @@ var layers = [][]string{
 	{"internal/redis/cluster", "internal/redis/servercheck"},
 	{"internal/redis/goredis/userclient"},
 	{"internal/redis/driver", "internal/redis/transport/peers", "internal/redis/transport/ledger"},
+	{"internal/redis/wire/printscript"},
 	{"internal/redis/wire"},
 	{"internal/nodeerror"},
 	{"internal/protocol"},

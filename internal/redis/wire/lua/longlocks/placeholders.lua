@@ -1,0 +1,23 @@
+-- Scripts that list the placeholders of MinHolds, or report on them, include this file after long-locks.lua (R11).
+--
+-- A placeholder that outlasts a quarantine is listed, so that a restarted node can get a copy. The list has the format
+-- of the list of long locks, but is a separate key and has no notes. All clients, including older ones, keep a node
+-- from voting until it has the long locks, and a MinHold must not have that effect.
+
+-- has_placeholders returns true if the list exists, and the user may read it.
+local function has_placeholders()
+  return redis.pcall('PTTL', placeholders_key) == -1
+end
+
+local has_purged_placeholders = false
+
+-- list_placeholder lists a placeholder that expires in ttl ms. An existing entry stays as it is, because each copy
+-- would otherwise add its own latency to the MinHold.
+local function list_placeholder(key, value, ttl)
+  if not has_purged_placeholders then
+    has_purged_placeholders = true
+    -- Short-lived clients exit before their first periodic check, which also purges the list.
+    purge_expired(placeholders_key, 1000)
+  end
+  redis.call('ZADD', placeholders_key, 'NX', string.format('%.0f', read_clock_ms() + ttl), list_entry(key, value))
+end
