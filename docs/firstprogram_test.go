@@ -19,46 +19,52 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// The README's first program acquires its lock both on a bootstrapped node and on a new node that has unrelated data.
-// On the new node, it first reports the quarantine.
+// The README's first program acquires its lock both on new nodes that have unrelated data, and on bootstrapped nodes of
+// which one is down. On the new nodes, it first reports the quarantine.
 func TestFirstProgram(t *testing.T) {
 	t.Parallel()
 	program := mustBuildProgram(t, readmeProgram(t))
-	t.Run("new node", func(t *testing.T) {
-		single := redlocktest.New(t, 1)
-		require.NoError(t, single.Clients()[0].Set(t.Context(), "cache:1", "a", 0).Err())
-		run := startProgram(t, program, single.Node(0).Addr())
+	t.Run("new nodes", func(t *testing.T) {
+		fleet := redlocktest.New(t, 3)
+		for _, client := range fleet.Clients() {
+			require.NoError(t, client.Set(t.Context(), "orders/42", "a record with the name of the lock", 0).Err())
+		}
+		run := startProgram(t, program, fleet.URLs())
 		run.waitForOutput(t, "locks will become available in about 10s")
 		// End the quarantine early. internal/test/acceptance shows in virtual time that it also ends by itself.
-		operator := mustOpenLocker(t, single.URLs())
+		operator := mustOpenLocker(t, fleet.URLs())
 		require.NoError(t, errors.Join(operator.ForceBootstrap(t.Context()), operator.Close()))
 		run.assertExitsWithOutput(t, "acquired the lock with fencing token")
 	})
-	t.Run("bootstrapped node", func(t *testing.T) {
-		single := redlocktest.New(t, 1)
-		operator := mustOpenLocker(t, single.URLs())
+	t.Run("one node down", func(t *testing.T) {
+		fleet := redlocktest.New(t, 3)
+		operator := mustOpenLocker(t, fleet.URLs())
 		require.NoError(t, errors.Join(operator.Bootstrap(t.Context()), operator.Close()))
-		startProgram(t, program, single.Node(0).Addr()).assertExitsWithOutput(t, "acquired the lock with fencing token")
+		fleet.Node(0).Kill()
+		startProgram(t, program, fleet.URLs()).assertExitsWithOutput(t, "acquired the lock with fencing token")
 	})
 }
 
-// If its node is unreachable, the README's program prints the connection error when its Wait expires. The test shortens
-// that wait.
+// If its nodes are unreachable, the README's program prints the connection error when its Wait expires. The test
+// shortens that wait.
 func TestFirstProgramGivesUp(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	t.Parallel()
-	impatient := mustReplaceOnce(t, readmeProgram(t), "redlock.Wait(time.Minute)", "redlock.Wait(2*time.Second)")
-	missingSocket := filepath.Join(shortdir.New(t), "sock")
-	startProgram(t, mustBuildProgram(t, impatient), missingSocket).assertExitsWithOutput(t, "no such file")
+	withShortWait := mustReplaceOnce(t, readmeProgram(t), "redlock.Wait(time.Minute)", "redlock.Wait(2*time.Second)")
+	missingSocket := "unix://" + filepath.Join(shortdir.New(t), "sock")
+	urls := []string{missingSocket + "1", missingSocket + "2", missingSocket + "3"}
+	startProgram(t, mustBuildProgram(t, withShortWait), urls).assertExitsWithOutput(t, "no such file")
 }
 
-// readmeProgram returns the README's first Go code block, changed to take the address as an argument so that no test
-// reaches a server that happens to run on the default port.
+const readmeAddresses = `[]string{"redis://localhost:7001", "redis://localhost:7002", "redis://localhost:7003"}`
+
+// readmeProgram returns the README's first Go code block, changed to take the addresses as arguments so that no test
+// reaches a server that happens to run on one of the README's ports.
 func readmeProgram(t *testing.T) string {
 	code := mustParsePages(t)["README.md"].blocks
 	source := code[slices.IndexFunc(code, func(b codeBlock) bool { return b.lang == "go" })].text
 	source = mustReplaceOnce(t, source, "import (", "import (\n\t\"os\"")
-	return mustReplaceOnce(t, source, `"localhost:6379"`, "os.Args[1]")
+	return mustReplaceOnce(t, source, readmeAddresses, "os.Args[1:]")
 }
 
 func mustReplaceOnce(t *testing.T, source, old, replacement string) string {
@@ -100,12 +106,12 @@ type programRun struct {
 	outputFile string
 }
 
-// startProgram runs an executable against the node at address. The process is killed when the test ends.
-func startProgram(t *testing.T, program, address string) programRun {
+// startProgram runs an executable against the nodes at urls. The process is killed when the test ends.
+func startProgram(t *testing.T, program string, urls []string) programRun {
 	output, err := os.Create(filepath.Join(t.TempDir(), "output"))
 	require.NoError(t, err)
 	defer output.Close()
-	cmd := exec.CommandContext(t.Context(), program, address)
+	cmd := exec.CommandContext(t.Context(), program, urls...)
 	cmd.Stdout = output
 	cmd.Stderr = output
 	require.NoError(t, cmd.Start())

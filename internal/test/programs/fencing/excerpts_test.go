@@ -2,7 +2,7 @@
 
 package fencing_test
 
-// The README and the manual quote the Go code in this file. Package docs checks that the quotations match.
+// The manual quotes the Go code in this file. Package docs checks that the quotations match.
 
 import (
 	"context"
@@ -40,14 +40,6 @@ func (a *application) setUp(ctx context.Context, db *sql.DB) error {
 	return nil
 }
 
-func shipOrder(ctx context.Context, locker *redlock.Locker, fences *fence.Table) error {
-	ship := func(_ context.Context, tx *sql.Tx) error { return deposit(tx) }
-	err := locker.Do(ctx, "orders/42", func(ctx context.Context, lock *redlock.Lock) error {
-		return fences.Tx(ctx, lock, func(tx *sql.Tx) error { return ship(ctx, tx) })
-	})
-	return err
-}
-
 func creditAccount(ctx context.Context, locker *redlock.Locker, fences *fence.Table) error {
 	err := locker.Do(ctx, "account/1", func(ctx context.Context, lock *redlock.Lock) error {
 		return fences.Tx(ctx, lock, func(tx *sql.Tx) error {
@@ -66,9 +58,8 @@ func TestTxExcerpts(t *testing.T) {
 	db := postgres.newDatabase(t)
 	app := application{locker: newLocker(t)}
 	require.NoError(t, app.setUp(t.Context(), db.DB))
-	require.NoError(t, shipOrder(t.Context(), app.locker, app.fences))
 	require.NoError(t, creditAccount(t.Context(), app.locker, app.fences))
-	db.requireBalance(t, 200)
+	db.requireBalance(t, 100)
 	require.ErrorIs(t, app.fences.Tx(t.Context(), fence.Remote("account/1", 1), deposit), fence.ErrStale)
 }
 
