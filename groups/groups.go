@@ -5,7 +5,7 @@
 // package divides the nodes into groups, each with its own Locker and quorum, and assigns every lock to a group using a
 // fixed hash of its name:
 //
-//	g, err := groups.Open([]string{"redis+cluster://host:6379?groups=3"})
+//	g, err := groups.Open([]string{"redis+cluster://host:6379?groups=3"}, redlock.WithKeyPrefix("lock:"))
 //	if err != nil {
 //		return err
 //	}
@@ -82,13 +82,13 @@ func Open(urls []string, opts ...redlock.Option) (*Groups, error) {
 // [redlock.NewCluster], inGroup also selects the hash slots:
 //
 //	g, err := groups.New(3, func(_ int, inGroup redlock.Option) (*redlock.Locker, error) {
-//		return redlock.NewCluster(client, redlock.ClusterOptions{}, inGroup)
+//		return redlock.NewCluster(client, redlock.ClusterOptions{}, inGroup, redlock.WithKeyPrefix("lock:"))
 //	})
 //
 // With standalone masters, use separate clients for each group:
 //
 //	g, err := groups.New(len(fleets), func(group int, inGroup redlock.Option) (*redlock.Locker, error) {
-//		return redlock.New(fleets[group], inGroup)
+//		return redlock.New(fleets[group], inGroup, redlock.WithKeyPrefix("lock:"))
 //	})
 //
 // The returned Groups takes ownership of the Lockers. If New fails, it closes any Lockers that were already created.

@@ -13,7 +13,8 @@ func ExampleObserver() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	locker, err := redlock.Open([]string{"redis://a:6379", "redis://b:6379", "redis://c:6379"}, redlock.WithObserver(observe))
+	urls := []string{"redis://a:6379", "redis://b:6379", "redis://c:6379"}
+	locker, err := redlock.Open(urls, redlock.WithKeyPrefix("lock:"), redlock.WithObserver(observe))
 	if err != nil {
 		log.Fatal(err)
 	}

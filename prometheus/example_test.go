@@ -15,7 +15,8 @@ import (
 func ExampleNew() {
 	metrics := redlockprometheus.New()
 	prometheus.MustRegister(metrics)
-	locker, err := redlock.Open([]string{"redis://a:6379", "redis://b:6379", "redis://c:6379"}, redlock.WithObserver(metrics.Observe))
+	urls := []string{"redis://a:6379", "redis://b:6379", "redis://c:6379"}
+	locker, err := redlock.Open(urls, redlock.WithKeyPrefix("lock:"), redlock.WithObserver(metrics.Observe))
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -38,7 +38,7 @@ func ExampleLocker_Lock_httpHandler() {
 		log.Fatal(err)
 	}
 	defer fleet.Close()
-	locker, err := redlock.NewUniversal(fleet.Node(0).Client(), redlock.WithBestEffort())
+	locker, err := redlock.NewUniversal(fleet.Node(0).Client(), redlock.WithKeyPrefix("lock:"), redlock.WithBestEffort())
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -36,7 +36,7 @@ func ExampleLocker_TryDo_singleInstance() {
 		log.Fatal(err)
 	}
 	startInstance := func(name string, whileRunning func()) {
-		locker, err := redlock.NewUniversal(client)
+		locker, err := redlock.NewUniversal(client, redlock.WithKeyPrefix("lock:"))
 		if err != nil {
 			log.Fatal(err)
 		}

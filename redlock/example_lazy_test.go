@@ -25,7 +25,7 @@ func (l *lazyLocker) get() (*redlock.Locker, error) {
 	defer l.mu.Unlock()
 	var err error
 	if l.locker == nil {
-		l.locker, err = redlock.NewUniversal(l.client)
+		l.locker, err = redlock.NewUniversal(l.client, redlock.WithKeyPrefix("lock:"))
 	}
 	return l.locker, err
 }

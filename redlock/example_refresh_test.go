@@ -44,8 +44,8 @@ func logIn(ctx context.Context) (string, error) {
 	return "abc", ctx.Err()
 }
 
-// One caller refreshes an access token while the others wait, then read the new token from the cache. The lock name is
-// also a Redis key, so it must differ from the cache key. An outage can cause a duplicate login.
+// One caller refreshes an access token while the others wait, then read the new token from the cache. The key prefix
+// keeps the lock's key separate from the cache key. An outage can cause a duplicate login.
 func ExampleLocker_Do_refresh() {
 	ctx := context.Background()
 	fleet, err := redlocktest.Start(1)
@@ -57,7 +57,7 @@ func ExampleLocker_Do_refresh() {
 	if err := redlocktest.BootstrapThrowAway(ctx, client); err != nil { // Skips the quarantine. For tests only.
 		log.Fatal(err)
 	}
-	locker, err := redlock.NewUniversal(client)
+	locker, err := redlock.NewUniversal(client, redlock.WithKeyPrefix("lock:"))
 	if err != nil {
 		log.Fatal(err)
 	}

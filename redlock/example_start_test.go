@@ -22,7 +22,7 @@ func Example() {
 	}
 	defer fleet.Close()
 
-	locker, err := redlock.Open(fleet.URLs(), redlock.WithNodeTimeout(4*time.Second))
+	locker, err := redlock.Open(fleet.URLs(), redlock.WithKeyPrefix("lock:"), redlock.WithNodeTimeout(4*time.Second))
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -57,7 +57,7 @@ func ExampleOpen() {
 	urls := fleet.URLs()
 	text := urls[0] + "," + urls[1] + "," + urls[2]
 
-	locker, err := redlock.Open(redlock.SplitNodes(text), redlock.WithTTL(30*time.Second))
+	locker, err := redlock.Open(redlock.SplitNodes(text), redlock.WithKeyPrefix("lock:"), redlock.WithTTL(30*time.Second))
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -82,7 +82,7 @@ func ExampleNew() {
 		defer client.Close()
 		clients = append(clients, client)
 	}
-	locker, err := redlock.New(clients, redlock.WithNodeTimeout(4*time.Second))
+	locker, err := redlock.New(clients, redlock.WithKeyPrefix("lock:"), redlock.WithNodeTimeout(4*time.Second))
 	if err != nil {
 		log.Fatal(err)
 	}

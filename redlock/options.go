@@ -166,7 +166,8 @@ func WithNodeTimeout(d time.Duration) Option {
 }
 
 // WithKeyPrefix sets a prefix that is prepended to each lock name to form its Redis key. By default there is no prefix,
-// so a lock name must differ from the keys of your data. All clients of a lock must use the same prefix.
+// so a lock name must differ from the keys of your data. All clients of a lock must use the same prefix, so
+// adding or changing it later requires downtime. The manual assumes the prefix "lock:".
 func WithKeyPrefix(s string) Option {
 	s = strings.Clone(s)
 	return func(c *config) { c.Keys.Prefix = s }

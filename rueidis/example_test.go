@@ -28,7 +28,7 @@ func Example() {
 		masters = append(masters, rueidis.ClientOption{InitAddress: []string{server.Addr()}})
 	}
 	// The node timeout is optional. This long one allows for slow test machines.
-	locker, err := redlockrueidis.New(masters, redlock.WithNodeTimeout(4*time.Second))
+	locker, err := redlockrueidis.New(masters, redlock.WithKeyPrefix("lock:"), redlock.WithNodeTimeout(4*time.Second))
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -77,7 +77,7 @@ func ExampleFromClients() {
 		clients = append(clients, client)
 	}
 	// The node timeout is optional. This long one allows for slow test machines.
-	locker, err := redlockrueidis.FromClients(clients, redlock.WithNodeTimeout(4*time.Second))
+	locker, err := redlockrueidis.FromClients(clients, redlock.WithKeyPrefix("lock:"), redlock.WithNodeTimeout(4*time.Second))
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -30,7 +30,7 @@ func Example() {
 		masters = append(masters, valkey.ClientOption{InitAddress: []string{server.Addr()}})
 	}
 	// The node timeout is optional. This long one allows for slow test machines.
-	locker, err := redlockvalkey.New(masters, redlock.WithNodeTimeout(4*time.Second))
+	locker, err := redlockvalkey.New(masters, redlock.WithKeyPrefix("lock:"), redlock.WithNodeTimeout(4*time.Second))
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -79,7 +79,7 @@ func ExampleFromClients() {
 		clients = append(clients, client)
 	}
 	// The node timeout is optional. This long one allows for slow test machines.
-	locker, err := redlockvalkey.FromClients(clients, redlock.WithNodeTimeout(4*time.Second))
+	locker, err := redlockvalkey.FromClients(clients, redlock.WithKeyPrefix("lock:"), redlock.WithNodeTimeout(4*time.Second))
 	if err != nil {
 		log.Fatal(err)
 	}
