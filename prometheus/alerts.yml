@@ -199,9 +199,9 @@ groups:
         annotations:
           summary: "Node {{ $labels.node }} has replicas but is addressed directly."
           description: >-
-            A failover behind this address is safe for locks within the MaxTTL if no client can write to the old master
-            after the switch. Otherwise a lock can have two holders. Connect through Sentinel if it is available, or
-            check how your provider fails over.
+            A failover behind this address can result in two holders. Connect through Sentinel if it is available, or
+            check that your provider meets the conditions in
+            https://github.com/quorumlock/redlock/blob/main/docs/safety.md#failover-behind-one-endpoint
           runbook_url: https://github.com/quorumlock/redlock/blob/main/docs/operations.md#configuration-warnings
 
       - alert: RedlockNodeMayEvict

@@ -41,7 +41,7 @@
 // By default, lock names are not used as labels because their cardinality is unbounded. See [WithNames].
 //
 // [nodes' clocks]: https://github.com/quorumlock/redlock/blob/main/docs/safety.md#clocks
-// [one endpoint]: https://github.com/quorumlock/redlock/blob/main/docs/safety.md#one-endpoint
+// [one endpoint]: https://github.com/quorumlock/redlock/blob/main/docs/safety.md#failover-behind-one-endpoint
 package redlockprometheus
 
 import (

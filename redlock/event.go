@@ -94,11 +94,10 @@ const (
 	// is created and when the node reconnects. Each node is reported once.
 	NodeGuardBypassed EventKind = event.NodeGuardBypassed
 	// NodeHasReplicas is emitted when a node is a master with replicas but is not accessed through Sentinel or as part
-	// of a cluster. In a failover behind its address, a lock within the MaxTTL has no second holder if no client can
-	// write to the old master after the switch. Otherwise two holders are possible. Err suggests a remedy. Each node is
-	// reported once, if the restart guard is enabled, and once more if its client later turns out to be unable to
-	// follow a failover. See
-	// https://github.com/quorumlock/redlock/blob/main/docs/safety.md#one-endpoint.
+	// of a cluster. Err suggests a remedy. Each node is reported once, if the restart guard is enabled, and once more
+	// if its client later turns out to be unable to follow a failover. A failover behind the node's address can result
+	// in two holders unless it meets the conditions in
+	// https://github.com/quorumlock/redlock/blob/main/docs/safety.md#failover-behind-one-endpoint.
 	NodeHasReplicas EventKind = event.NodeHasReplicas
 	// ReleaseAbandoned is emitted when the Locker stops trying to delete keys that may remain on a node for longer than
 	// [Locker.MaxTTL]. This happens when the Locker is closing, the node rejects the releases with a permanent error,

@@ -56,8 +56,8 @@ var errNoClients = errors.New("no nodes: pass at least one client (typically thr
 // ClusterClient as a single node, and accepts it only with [WithBestEffort] or with both [WithoutRestartGuard] and
 // [WithoutFencing].
 //
-// A node may also be [one endpoint] in front of a master and its replicas. A lock can then have two holders if clients
-// can still write to the old master after a failover.
+// A node may also be one endpoint in front of a master and its replicas. A failover can then result in two holders
+// unless it meets [additional conditions].
 //
 // New checks the identity of every node and can return the following errors:
 //
@@ -103,7 +103,7 @@ var errNoClients = errors.New("no nodes: pass at least one client (typically thr
 // documentation). This takes a few round trips, and at most eight additional node timeouts. As a result, restarted
 // nodes resume voting even if all clients are short-lived processes.
 //
-// [one endpoint]: https://github.com/quorumlock/redlock/blob/main/docs/safety.md#one-endpoint
+// [additional conditions]: https://github.com/quorumlock/redlock/blob/main/docs/safety.md#failover-behind-one-endpoint
 func New(clients []redis.UniversalClient, opts ...Option) (*Locker, error) {
 	s, faults := resolveOptions(opts)
 	if len(clients) == 0 {

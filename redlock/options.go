@@ -88,12 +88,11 @@ func WithoutRestartGuard() Option {
 // relies on a Redis implementation detail that no managed service guarantees, and it has not been tested on these
 // services. Before relying on it, test a failover as described in the [server guide].
 //
-// Like the standard guard, the witness guard protects a failover behind [one endpoint] only if no client can write to
-// the old master after the switch. Unlike the standard guard, it misses a failback to a former master that has not
-// resynchronized.
+// The conditions for a failover behind [one endpoint] also apply to the witness guard. Unlike the standard guard, it
+// misses a failback to a former master that has not resynchronized.
 //
 // [server guide]: https://github.com/quorumlock/redlock/blob/main/docs/servers.md#witness-guard
-// [one endpoint]: https://github.com/quorumlock/redlock/blob/main/docs/safety.md#one-endpoint
+// [one endpoint]: https://github.com/quorumlock/redlock/blob/main/docs/safety.md#failover-behind-one-endpoint
 func WithWitnessGuard() Option {
 	return func(c *config) { c.WitnessGuard = true }
 }
