@@ -50,11 +50,11 @@ func TestEvidenceCitesExistingModelCases(t *testing.T) {
 	}
 }
 
-// Each row of the README's deployment table has a section of the same name that cites a test.
+// Each row of the server guide's deployment table has a section of the same name that cites a test.
 func TestEvidenceCoversEveryDeployment(t *testing.T) {
-	deployments := columnCells("Deployment", mustParsePages(t)["README.md"])
+	deployments := columnCells("Deployment", mustParsePages(t)["docs/servers.md"])
 	if len(deployments) == 0 {
-		t.Fatal("README.md has no table with a Deployment column")
+		t.Fatal("docs/servers.md has no table with a Deployment column")
 	}
 	text := mustReadFile(t, evidencePage)
 	for _, cell := range deployments {

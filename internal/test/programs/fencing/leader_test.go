@@ -84,7 +84,7 @@ func TestCandidatesCreateTheTableInTheirTerms(t *testing.T) {
 	})
 }
 
-// A table of an earlier release keeps its token with the documented statements, and with the upgrade guide's primary key.
+// A table of an earlier release keeps its token with the documented statements, and with the added primary key.
 func TestReleasedTableKeepsWorking(t *testing.T) {
 	forEachServer(t, func(t *testing.T, db database) {
 		if db.dialect == fence.MySQL {
@@ -101,7 +101,7 @@ func TestReleasedTableKeepsWorking(t *testing.T) {
 			require.NoError(t, run(newerToken, deposit))
 		}
 		requireWorks()
-		db.mustExec(t, mustQuote(t, "docs/upgrading.md", `(?m)^(ALTER TABLE indexer_term .*);`)...)
+		db.mustExec(t, mustQuote(t, "docs/internals/older-releases.md", `(?m)^(ALTER TABLE indexer_term .*);`)...)
 		if db.dialect == fence.PostgreSQL {
 			db.mustExec(t, "CREATE PUBLICATION changes FOR ALL TABLES")
 		}
