@@ -87,7 +87,7 @@ jobs:
           cache: servers
       - run: >-
           go test -timeout 20m . ./node/... ./internal/redis/transport/... ./internal/redis/wire
-          ./internal/redis/goredis ./redlock/... ./multilock/... ./redlocktest/... ./cmd/redlock/...
+          ./internal/redis/goredis/... ./redlock/... ./multilock/... ./redlocktest/... ./cmd/redlock/...
           ./internal/test/acceptance
 
   # This job compares the API with the released commits and the latest tag.

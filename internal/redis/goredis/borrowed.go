@@ -12,6 +12,8 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/redis/driver"
+	"github.com/quorumlock/redlock/internal/redis/goredis/background"
+	"github.com/quorumlock/redlock/internal/redis/goredis/dialer"
 	"github.com/quorumlock/redlock/internal/redis/goredis/userclient"
 	"github.com/quorumlock/redlock/internal/redis/wire"
 )
@@ -30,7 +32,7 @@ type borrowedClient struct {
 	nodeNumber int
 	// backgroundConnect makes a connection after a request has run out of time. The cause may be a slow step of the
 	// setup, such as a credentials provider, which go-redis cancels together with the request.
-	backgroundConnect backgroundTask
+	backgroundConnect background.Task
 	runner            atomic.Pointer[stoppableRunner]
 	// untilClosed ends backgroundConnect and runner, through signalClosed.
 	untilClosed  context.Context
@@ -66,7 +68,7 @@ func borrow(client, unwrapped redis.UniversalClient, timeout time.Duration, node
 		isLenderClosed: userclient.ClosedCheck(unwrapped),
 	}
 	b.runner.Store(b.newRunner())
-	b.backgroundConnect = backgroundTask{untilClosed: untilClosed, step: func(ctx context.Context) {
+	b.backgroundConnect = background.Task{UntilClosed: untilClosed, Step: func(ctx context.Context) {
 		b.leaveSilentSentinel(ctx, timeout)
 		connectInBackground(ctx, client)
 	}}
@@ -84,7 +86,7 @@ func (b *borrowedClient) newRunner() *stoppableRunner {
 }
 
 // leaveSilentSentinel makes a client that follows a Sentinel choose another if that one hangs. The dials of its own
-// pool may never do that; see dialer.dialPastSilentSentinel.
+// pool may never do that; see dialer.Dialer.DialPastSilentSentinel.
 func (b *borrowedClient) leaveSilentSentinel(ctx context.Context, timeout time.Duration) {
 	if !b.Target().Failover {
 		return
@@ -95,7 +97,7 @@ func (b *borrowedClient) leaveSilentSentinel(ctx context.Context, timeout time.D
 		return
 	}
 	options := inner.Options()
-	conn, err := newDialer(ctx, options, timeout).dialPastSilentSentinel(ctx, options.Network, options.Addr)
+	conn, err := dialer.New(ctx, options, timeout).DialPastSilentSentinel(ctx, options.Network, options.Addr)
 	if err == nil {
 		_ = conn.Close()
 	}
@@ -145,7 +147,7 @@ func (b *borrowedClient) Close() {
 	b.signalClosed()
 	b.closeBypass()
 	if _, isRing := b.unwrapped.(*redis.Ring); isRing {
-		<-b.backgroundConnect.start() // A run that begins now does nothing.
+		<-b.backgroundConnect.Start() // A run that begins now does nothing.
 		b.runner.Load().awaitEnd()
 	}
 }
@@ -160,7 +162,7 @@ type borrowedConn struct{ owner *borrowedClient }
 func (c borrowedConn) Do(ctx context.Context, commands [][]any, results []wire.Result) error {
 	err := c.owner.runUntilDeadline(ctx, commands, results)
 	if err != nil && ranOutOfTime(ctx) {
-		c.owner.backgroundConnect.start()
+		c.owner.backgroundConnect.Start()
 	}
 	return err
 }

@@ -72,7 +72,7 @@ func TestCloseWaitsOnlyForThePipelinesOfARing(t *testing.T) {
 		require.Equal(t, "a Ring with a request", measureClose(ring), lenderDelay)
 
 		ring = newSlowBorrowedClient(t, redis.NewRing(&redis.RingOptions{}))
-		ring.backgroundConnect.start()
+		ring.backgroundConnect.Start()
 		synctest.Wait()
 		require.Equal(t, "a Ring that connects in the background", measureClose(ring), lenderDelay)
 	})

@@ -2,13 +2,13 @@
 //
 // The application's connection pool may be small, or occupied by blocking commands. For a *redis.Client, the adapter
 // therefore copies the options and opens dedicated connections, on which the application's hooks still run
-// (forward.go). Such a connection can have several pipelines in flight (stream.go). Other clients, such as a
-// ClusterClient or a wrapper, do not expose their options and hooks. The adapter borrows these clients and sends
-// commands through their pools.
+// (forward.go). Such a connection can have several pipelines in flight (stream.go), which package resp encodes and
+// parses. Other clients, such as a ClusterClient or a wrapper, do not expose their options and hooks. The adapter
+// borrows these clients and sends commands through their pools.
 //
 // Connecting may take longer than a request's timeout if it involves a credentials provider, an OnConnect function, a
 // DNS lookup or a Sentinel. Such a step continues in the background, and a later request uses its result
-// (background.go, dialer.go).
+// (packages background and dialer).
 package goredis
 
 import (
@@ -21,6 +21,8 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/redis/driver"
+	"github.com/quorumlock/redlock/internal/redis/goredis/background"
+	"github.com/quorumlock/redlock/internal/redis/goredis/dialer"
 	"github.com/quorumlock/redlock/internal/redis/goredis/neweroptions"
 	"github.com/quorumlock/redlock/internal/redis/goredis/userclient"
 )
@@ -50,11 +52,11 @@ func newOwnConnectionsClient(program *redis.Client, hooks programHooks, timeout 
 		programHooks:     hooks,
 		target:           targetOf(&options, nodeNumber),
 		credentials:      newCredentials(untilClosed, &options, timeout),
-		dialer:           newDialer(untilClosed, &options, timeout),
+		dialer:           dialer.New(untilClosed, &options, timeout),
 		timeout:          timeout,
 		signalClosed:     signalClosed,
 	}
-	c.backgroundConnect = backgroundTask{untilClosed: untilClosed, step: c.connectForPool}
+	c.backgroundConnect = background.Task{UntilClosed: untilClosed, Step: c.connectForPool}
 	c.options = c.dedicatedOptions(options, timeout)
 	c.ownHooks = []redis.Hook{&c.helloHook, connectionRefusalHook{}, PasswordHook{}}
 	c.pool = newClientPool(func() *socketClient { return c.newSocketClient(*c.options, c.dial) })
@@ -145,9 +147,9 @@ type ownConnectionsClient struct {
 	target  driver.Target
 	// credentials is nil if the user name and password never change.
 	credentials *credentials
-	dialer      *dialer
+	dialer      *dialer.Dialer
 	// backgroundConnect makes a connection whose OnConnect function is too slow for a request.
-	backgroundConnect backgroundTask
+	backgroundConnect background.Task
 	// signalClosed ends the dials and background tasks.
 	signalClosed context.CancelFunc
 	// poolFailures counts the failed reads and writes on the connections for requests.
@@ -206,7 +208,7 @@ func (c *ownConnectionsClient) dial(ctx context.Context, network, addr string) (
 	if driver.IsForSubscription(ctx) {
 		return c.dialForSubscription(ctx, network, addr), nil
 	}
-	conn, err := c.dialer.dialForRequest(network, addr)
+	conn, err := c.dialer.DialForRequest(network, addr)
 	if err != nil {
 		return failedDial{NoConn: driver.NoConn{Err: err}}, nil
 	}
@@ -222,7 +224,7 @@ func (c *ownConnectionsClient) dialForSubscription(ctx context.Context, network,
 	if ctx.Err() != nil {
 		return driver.NoConn{Err: ctx.Err()} // go-redis dials again when a subscription ends, and hooks would report that.
 	}
-	conn, err := c.dialer.dial(ctx, network, addr)
+	conn, err := c.dialer.Dial(ctx, network, addr)
 	if err != nil {
 		return driver.NoConn{Err: err}
 	}
@@ -251,11 +253,11 @@ func (c *ownConnectionsClient) Interrupt() {
 }
 
 // AllowRepeatedHandshake implements driver.HandshakeLimiter.
-func (c *ownConnectionsClient) AllowRepeatedHandshake() { c.dialer.mayRepeatHandshake.Store(true) }
+func (c *ownConnectionsClient) AllowRepeatedHandshake() { c.dialer.AllowRepeatedHandshake() }
 
 // DialAnotherServer implements driver.HandshakeLimiter.
 func (c *ownConnectionsClient) DialAnotherServer() bool {
-	return c.dialer.dialAnotherServer(c.options.Network, c.options.Addr)
+	return c.dialer.DialAnotherServer(c.options.Network, c.options.Addr)
 }
 
 func (c *ownConnectionsClient) Closed() bool { return c.userClientClosed() }

@@ -52,7 +52,7 @@ func TestDedicatedConnectionsIgnoreApplicationTuning(t *testing.T) {
 func TestTargetOfEachKindOfClient(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		plain := redis.NewClient(&redis.Options{Addr: "127.0.0.1:1", DB: 2, TLSConfig: new(tls.Config), Dialer: refuseDial})
-		failover := redis.NewClient(newDialScript().options(userclient.FailoverAddr))
+		failover := redis.NewClient(optionsWithDialer(userclient.FailoverAddr, refuseDial))
 		cluster := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{"127.0.0.1:1", "127.0.0.1:2"}, Dialer: refuseDial})
 		for _, c := range []struct {
 			appClient  redis.UniversalClient
@@ -107,7 +107,7 @@ func TestOmitHelloAppliesToAllConnections(t *testing.T) {
 		own.OmitHello()
 		require.Equal(t, "a duplicate after OmitHello", sendsHello(own.Duplicate()), false)
 		written.Reset()
-		<-own.backgroundConnect.start()
+		<-own.backgroundConnect.Start()
 		require.Equal(t, "a connection in the background", strings.Contains(written.String(), "hello"), false)
 		require.Equal(t, "the original", sendsHello(own), false)
 	})

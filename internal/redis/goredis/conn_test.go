@@ -209,7 +209,7 @@ func TestRefusalOfOutdatedCredentialsBlamesTheProvider(t *testing.T) {
 		return err
 	}
 	require.Equal(t, "with the old password", ping(), errProviderPending)
-	callEnded := credentials.call.start()
+	callEnded := credentials.call.Start()
 	passwords <- "new"
 	<-callEnded
 	require.Equal(t, "with the new password", ping(), nil)

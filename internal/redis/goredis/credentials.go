@@ -10,6 +10,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/auth"
+
+	"github.com/quorumlock/redlock/internal/redis/goredis/background"
 )
 
 // credentialsRefreshInterval is how often a credentials provider is polled, if it does not announce changes.
@@ -29,7 +31,7 @@ type credentials struct {
 	// stream announces each change of the credentials. It is nil if provider is set.
 	stream auth.StreamingCredentialsProvider
 	// call asks provider, or subscribes to stream.
-	call        backgroundTask
+	call        background.Task
 	nodeTimeout time.Duration
 	// everFetched says that a connection has asked for credentials.
 	everFetched atomic.Bool
@@ -56,11 +58,11 @@ type credentials struct {
 // newCredentials returns nil if the options have no credentials provider. untilClosed ends when the client is closed.
 func newCredentials(untilClosed context.Context, options *redis.Options, nodeTimeout time.Duration) *credentials {
 	c := &credentials{nodeTimeout: nodeTimeout}
-	c.call = backgroundTask{untilClosed: untilClosed, step: c.askProvider}
+	c.call = background.Task{UntilClosed: untilClosed, Step: c.askProvider}
 	switch {
 	case options.StreamingCredentialsProvider != nil:
 		c.stream = options.StreamingCredentialsProvider
-		c.call.step = c.subscribeOnce
+		c.call.Step = c.subscribeOnce
 	case options.CredentialsProviderContext != nil:
 		c.provider = options.CredentialsProviderContext
 	case options.CredentialsProvider != nil:
@@ -81,7 +83,7 @@ func (c *credentials) fetch(ctx context.Context) (user, password string, err err
 	defer timeout.Stop()
 	callEnded := false
 	select {
-	case <-c.call.start():
+	case <-c.call.Start():
 		callEnded = true
 	case <-timeout.C:
 	case <-ctx.Done():
@@ -125,7 +127,7 @@ func (c *credentials) timeToWait(ctx context.Context) time.Duration {
 // Each new connection calls the provider, so a slow one is at work at every refusal. That excuses refusals only until
 // its next delivery, or a wrong password would never be reported.
 func (c *credentials) recordRefusal() (excuse error) {
-	providerIsAtWork := c.call.isRunning()
+	providerIsAtWork := c.call.IsRunning()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if wasRefused := c.refused.Swap(true); !wasRefused {
@@ -176,7 +178,7 @@ func (c *credentials) subscribeOnce(ctx context.Context) {
 		}
 	}
 	c.mu.Unlock()
-	if c.call.untilClosed.Err() != nil {
+	if c.call.UntilClosed.Err() != nil {
 		c.close() // The client was closed before there was a subscription to end.
 	}
 }
@@ -224,7 +226,7 @@ func (c *credentials) latestVersion() uint64 {
 		isOld := c.delivered && time.Since(c.fetchedAt) > credentialsRefreshInterval
 		c.mu.Unlock()
 		if isOld {
-			c.call.start()
+			c.call.Start()
 		}
 	}
 	return c.version.Load()

@@ -127,7 +127,7 @@ func TestSlowProviderDoesNotHideARefusal(t *testing.T) {
 	}), time.Second)
 	credentials := client.(*ownConnectionsClient).credentials
 	finishProviderCall := func(password string, err error) {
-		callEnded := credentials.call.start()
+		callEnded := credentials.call.Start()
 		answers <- func() (string, error) { return password, err }
 		<-callEnded
 	}

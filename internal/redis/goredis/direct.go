@@ -9,6 +9,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/redis/driver"
+	"github.com/quorumlock/redlock/internal/redis/goredis/resp"
 	"github.com/quorumlock/redlock/internal/redis/wire"
 )
 
@@ -32,7 +33,7 @@ func (c *dedicatedConn) ExchangeDirectly(
 	encoded := encodingBuffers.Get().(*[]byte)
 	defer recycleEncoding(encoded)
 	var isEncoded bool
-	*encoded, isEncoded = appendCommands((*encoded)[:0], []redis.Cmder{cmd})
+	*encoded, isEncoded = resp.AppendCommands((*encoded)[:0], []redis.Cmder{cmd})
 	isOneSmallCommand := len(commands) == 1 && isEncoded && len(*encoded) <= maxDirectWrite
 	if !isOneSmallCommand || c.mustReauthenticate() {
 		return func() error { return c.Exchange(ctx, commands, results, onWritten) }

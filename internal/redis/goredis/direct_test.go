@@ -14,6 +14,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/redis/driver"
+	"github.com/quorumlock/redlock/internal/redis/goredis/resp"
 	"github.com/quorumlock/redlock/internal/redis/wire"
 	"github.com/quorumlock/redlock/internal/test/require"
 )
@@ -95,7 +96,7 @@ func TestDirectExchangeResumesAReplyThatStallsAtAnyByte(t *testing.T) {
 
 // GET b is sent while ExchangeDirectly waits for the reply to GET a. Both replies arrive in one write.
 func TestDirectExchangeLeavesTheReplyOfALaterPipeline(t *testing.T) {
-	second := strings.Repeat("b", 5000) // This exceeds the buffer of bufferParser.
+	second := strings.Repeat("b", 5000) // This exceeds the buffer of resp.BufferParser.
 	withDirectConn(t, func(f *directFixture) {
 		later := make(chan *pendingExchange, 1)
 		time.AfterFunc(time.Millisecond, func() { later <- startGets(f.T, f.conn, "b") })
@@ -118,8 +119,8 @@ func TestDirectExchangeReportsFailures(t *testing.T) {
 	}{
 		"timeout":     {func(*directFixture) {}, os.ErrDeadlineExceeded, exchangeTimeout},
 		"interrupt":   {interrupt, os.ErrDeadlineExceeded, failsAt},
-		"garbage":     {func(f *directFixture) { f.replyAfter(0, "HTTP/1.1 400\r\n") }, errMalformedReply, failsAt},
-		"error reply": {func(f *directFixture) { f.replyAfter(0, "-OOM full\r\n") }, serverError("OOM full"), failsAt},
+		"garbage":     {func(f *directFixture) { f.replyAfter(0, "HTTP/1.1 400\r\n") }, resp.ErrMalformedReply, failsAt},
+		"error reply": {func(f *directFixture) { f.replyAfter(0, "-OOM full\r\n") }, resp.ServerError("OOM full"), failsAt},
 	} {
 		withDirectConn(t, func(f *directFixture) {
 			began := time.Now()
@@ -176,7 +177,7 @@ func TestDirectExchangeDefersAuthenticationWithNewCredentials(t *testing.T) {
 		options.StreamingCredentialsProvider = rotating
 		f.client = newAdapter(t, redis.NewClient(options), time.Second)
 		credentials := f.client.(*ownConnectionsClient).credentials
-		<-credentials.call.start()
+		<-credentials.call.Start()
 		f.conn = mustConnect(t, f.client).(driver.DirectConn)
 
 		credentials.refused.Store(true)

@@ -8,9 +8,10 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/redis/goredis/resp"
 )
 
-const errNoScript = serverError("NOSCRIPT No matching script")
+const errNoScript = resp.ServerError("NOSCRIPT No matching script")
 
 // translateError turns the errors of go-redis into those that package nodeerror recognises.
 func translateError(err error) error {
@@ -49,13 +50,6 @@ func isRefusedLogin(err error) bool {
 	text := reply.Error()
 	return strings.HasPrefix(text, "NOAUTH ") || strings.HasPrefix(text, "WRONGPASS ") || strings.Contains(text, "unauthenticated")
 }
-
-// serverError is an error of the server that go-redis has not read. It implements redis.Error, and go-redis's
-// functions such as HasErrorPrefix recognise it by its text.
-type serverError string
-
-func (e serverError) Error() string { return string(e) }
-func (serverError) RedisError()     {}
 
 // stripReplayedServerError keeps an old server error from being mistaken for the reply to a new command. After an
 // error such as READONLY, go-redis sends nothing more on the connection. It fails each later command with a

@@ -10,16 +10,17 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/redis/goredis/resp"
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 func TestIsRefusedLogin(t *testing.T) {
 	for err, isRefused := range map[error]bool{
-		serverError("NOAUTH Authentication required."):                      true,
-		serverError("WRONGPASS invalid username-password pair"):             true,
-		serverError("ERR Protocol error: unauthenticated multibulk length"): true,
-		serverError("NOPERM no right to the key"):                           false,
-		errors.New("the tunnel is unauthenticated"):                         false,
+		resp.ServerError("NOAUTH Authentication required."):                      true,
+		resp.ServerError("WRONGPASS invalid username-password pair"):             true,
+		resp.ServerError("ERR Protocol error: unauthenticated multibulk length"): true,
+		resp.ServerError("NOPERM no right to the key"):                           false,
+		errors.New("the tunnel is unauthenticated"):                              false,
 	} {
 		require.Equal(t, err.Error(), isRefusedLogin(err), isRefused)
 	}
@@ -27,7 +28,7 @@ func TestIsRefusedLogin(t *testing.T) {
 
 // go-redis wraps the error of an earlier command, and returns it for later commands that it never sent.
 func TestReplayedServerErrorIsNotAReply(t *testing.T) {
-	reply := serverError("READONLY a replica")
+	reply := resp.ServerError("READONLY a replica")
 	replayed := fmt.Errorf("bad state: %w", reply)
 	require.Equal(t, "ServerReplied", nodeerror.ServerReplied(stripReplayedServerError(replayed)), false)
 	require.Equal(t, "text", stripReplayedServerError(replayed).Error(), replayed.Error())
@@ -48,7 +49,7 @@ func TestOnlyARefusalOfTheConnectionIsHiddenFromGoRedis(t *testing.T) {
 		{"hello", "NOPROTO unsupported protocol version", false},
 		{"auth", "ERR max number of clients reached", false},
 	} {
-		process := connectionRefusalHook{}.ProcessHook(func(context.Context, redis.Cmder) error { return serverError(c.reply) })
+		process := connectionRefusalHook{}.ProcessHook(func(context.Context, redis.Cmder) error { return resp.ServerError(c.reply) })
 		err := process(t.Context(), redis.NewCmd(t.Context(), c.command))
 		require.Equal(t, c.reply+" is hidden", !nodeerror.ServerReplied(err), c.isHidden)
 		require.Equal(t, c.reply+" reaches the transport as a reply", nodeerror.ServerReplied(translateError(err)), true)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/redis/driver"
+	"github.com/quorumlock/redlock/internal/redis/goredis/resp"
 	"github.com/quorumlock/redlock/internal/redis/wire"
 )
 
@@ -170,7 +171,7 @@ func (h *hookChain) send(ctx context.Context, cmds []redis.Cmder) error {
 	encoded := encodingBuffers.Get().(*[]byte)
 	defer recycleEncoding(encoded)
 	var isEncoded bool
-	*encoded, isEncoded = appendCommands((*encoded)[:0], cmds)
+	*encoded, isEncoded = resp.AppendCommands((*encoded)[:0], cmds)
 	if !isEncoded || !h.conn.stream.isOpen() {
 		return h.sendByGoRedis(ctx, cmds)
 	}

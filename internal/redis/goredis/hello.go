@@ -5,10 +5,12 @@ import (
 	"sync/atomic"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/internal/redis/goredis/resp"
 )
 
 // errNoHello stands for the reply of a server without HELLO.
-const errNoHello = serverError("ERR unknown command 'hello'")
+const errNoHello = resp.ServerError("ERR unknown command 'hello'")
 
 // OmitHello implements driver.HelloOmitter.
 func (c *ownConnectionsClient) OmitHello() { c.helloHook.omitsHello.Store(true) }

@@ -15,6 +15,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/redis/driver"
+	"github.com/quorumlock/redlock/internal/redis/goredis/resp"
 	"github.com/quorumlock/redlock/internal/redis/wire"
 	"github.com/quorumlock/redlock/internal/test/require"
 )
@@ -45,7 +46,7 @@ func (s *scriptedServer) serve(conn net.Conn) {
 	defer s.openSockets.Add(-1)
 	in := bufio.NewReader(conn)
 	for {
-		words, err := readValue(in, 0)
+		words, err := resp.ReadValue(in, 0)
 		if err != nil {
 			return
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/internal/redis/goredis/resp"
 	"github.com/quorumlock/redlock/internal/redis/wire"
 	"github.com/quorumlock/redlock/internal/test/require"
 )
@@ -44,7 +45,7 @@ func (e annotatedReply) Unwrap() error { return e.cause }
 func (annotatedReply) RedisError()     {}
 
 func TestServerErrorIsFoundInTheErrorOfAHook(t *testing.T) {
-	const moved = serverError("MOVED 1 other:1")
+	const moved = resp.ServerError("MOVED 1 other:1")
 	require.Equal(t, "%w", translateError(fmt.Errorf("cache: %w", moved)), error(moved))
 	require.Equal(t, "joined", translateError(errors.Join(errors.New("cache"), moved)), error(moved))
 	require.Equal(t, "own type", translateError(annotatedReply{cause: moved}), error(moved))

@@ -3,6 +3,7 @@ package goredis
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 
@@ -71,4 +72,10 @@ func flattenMap(pairs map[any]any) []any {
 		list = append(list, name, value)
 	}
 	return list
+}
+
+// ranOutOfTime reports whether ctx has ended, or has a passive deadline that has passed.
+func ranOutOfTime(ctx context.Context) bool {
+	deadline, hasDeadline := ctx.Deadline()
+	return ctx.Err() != nil || (hasDeadline && !time.Now().Before(deadline))
 }

@@ -31,7 +31,7 @@ func (b *borrowedClient) DialRaw(ctx context.Context) (net.Conn, error) {
 // FindPeer implements driver.PeerFinder. It avoids the hooks, since it is a part of the periodic check. It serves only
 // behind Sentinel, where the Dialer ignores any address that a hook might give it.
 func (c *ownConnectionsClient) FindPeer(ctx context.Context) (string, error) {
-	conn, err := c.dialer.dial(driver.WithoutHooks(ctx), c.options.Network, c.options.Addr)
+	conn, err := c.dialer.Dial(driver.WithoutHooks(ctx), c.options.Network, c.options.Addr)
 	if err != nil {
 		return "", err
 	}

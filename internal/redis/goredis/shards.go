@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/redis/driver"
+	"github.com/quorumlock/redlock/internal/redis/goredis/background"
 	"github.com/quorumlock/redlock/internal/redis/goredis/userclient"
 	"github.com/quorumlock/redlock/internal/redis/wire"
 )
@@ -22,7 +23,7 @@ func (b *borrowedClient) NewShardMap() driver.ShardMap {
 	switch inner := b.unwrapped.(type) {
 	case *redis.ClusterClient:
 		m := &clusterMap{client: b.client, cluster: inner, affixes: keyAffixesOf(inner, b.timeout)}
-		m.loader = backgroundTask{untilClosed: b.backgroundConnect.untilClosed, step: m.load}
+		m.loader = background.Task{UntilClosed: b.backgroundConnect.UntilClosed, Step: m.load}
 		return m
 	case *redis.Ring:
 		return ringMap{client: b.client, ring: inner, affixes: keyAffixesOf(inner, b.timeout)}
@@ -68,12 +69,12 @@ type clusterMap struct {
 	affixes keyAffixes
 	// isLoaded says that go-redis knows the hash slots. Until then MasterForKey asks the servers, and may block.
 	isLoaded atomic.Bool
-	loader   backgroundTask
+	loader   background.Task
 }
 
 func (m *clusterMap) Load(ctx context.Context) {
 	select {
-	case <-m.loader.start():
+	case <-m.loader.Start():
 	case <-ctx.Done():
 	}
 }
@@ -91,7 +92,7 @@ func (m *clusterMap) load(ctx context.Context) {
 
 func (m *clusterMap) AddrOf(key string) string {
 	if !m.isLoaded.Load() {
-		m.loader.start()
+		m.loader.Start()
 		return ""
 	}
 	master, err := m.cluster.MasterForKey(context.Background(), m.affixes.around(key))

@@ -13,6 +13,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/redis/driver"
+	"github.com/quorumlock/redlock/internal/redis/goredis/resp"
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
@@ -48,9 +49,9 @@ func TestShardOfAKeyIsUnknownUntilTheClusterHasAnswered(t *testing.T) {
 // It gives up after an error reply or if the cluster is unreachable. tries counts the reads of the hash slots.
 func TestLoadTriesFurtherKeysOnlyIfThatMayHelp(t *testing.T) {
 	for failure, wantMoreTries := range map[error]bool{
-		serverError("NOAUTH log in"):   false,
-		syscall.ECONNREFUSED:           false,
-		errors.New("a master is down"): true,
+		resp.ServerError("NOAUTH log in"): false,
+		syscall.ECONNREFUSED:              false,
+		errors.New("a master is down"):    true,
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var tries atomic.Int32
@@ -73,7 +74,7 @@ func TestRingWithoutShardsHasNoneForAKey(t *testing.T) {
 
 // A frozen or partitioned master sends no MOVED, so a missing reply must trigger a reload of the hash slots.
 func TestOnlyAPipelineWithoutAReplyLooksForAFailover(t *testing.T) {
-	for outcome, wantReads := range map[error]int32{nil: 0, serverError("OOM full"): 0, errHostDown: 1} {
+	for outcome, wantReads := range map[error]int32{nil: 0, resp.ServerError("OOM full"): 0, errHostDown: 1} {
 		synctest.Test(t, func(t *testing.T) {
 			var reads atomic.Int32
 			cluster := newClusterOfOneMaster(func() error {

@@ -11,6 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/redis/goredis/resp"
 )
 
 // readBufferSize holds the results of a full batch.
@@ -36,7 +37,7 @@ type stream struct {
 	socket *pooledSocket
 	in     *bufio.Reader
 	// buffered is used only during a turn to read.
-	buffered bufferParser
+	buffered resp.BufferParser
 }
 
 // ticket is the position of a pipeline in its stream, counted from 1.
@@ -134,11 +135,11 @@ func (s *stream) tryReceive(cmd *redis.Cmd, deadline time.Time) (received bool) 
 	if err != nil {
 		return false
 	}
-	value, isComplete := s.buffered.readValue(s.in)
+	value, isComplete := s.buffered.ReadValue(s.in)
 	if !isComplete {
 		return false
 	}
-	setResult(cmd, value)
+	resp.SetResult(cmd, value)
 	s.endReadTurn(nil)
 	return true
 }
@@ -224,11 +225,11 @@ func (s *stream) readResults(ctx context.Context, waited time.Duration, cmds []r
 		return 0, err
 	}
 	for i, cmd := range cmds {
-		value, err := readValue(s.in, 0)
+		value, err := resp.ReadValue(s.in, 0)
 		if err != nil {
 			return i, err
 		}
-		setResult(cmd.(*redis.Cmd), value)
+		resp.SetResult(cmd.(*redis.Cmd), value)
 	}
 	return len(cmds), nil
 }
@@ -246,20 +247,6 @@ func (c postponedContext) Deadline() (time.Time, bool) {
 		return time.Time{}, false
 	}
 	return deadline.Add(c.waited), true
-}
-
-// setResult stores a result as go-redis does.
-func setResult(cmd *redis.Cmd, value any) {
-	var err error
-	switch reply := value.(type) {
-	case nil:
-		err = redis.Nil
-	case error:
-		err = reply
-		value = nil
-	}
-	cmd.SetVal(value)
-	cmd.SetErr(err)
 }
 
 func setErrors(cmds []redis.Cmder, err error) {

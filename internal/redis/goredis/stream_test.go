@@ -12,6 +12,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/redis/driver"
+	"github.com/quorumlock/redlock/internal/redis/goredis/resp"
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
@@ -38,7 +39,7 @@ func TestFailureOfTheStreamEndsLaterPipelines(t *testing.T) {
 	}{
 		"timeout":   {func(*scriptedServer, driver.Client) { time.Sleep(exchangeTimeout) }, os.ErrDeadlineExceeded},
 		"interrupt": {func(_ *scriptedServer, c driver.Client) { c.(driver.Interrupter).Interrupt() }, os.ErrDeadlineExceeded},
-		"garbage":   {func(s *scriptedServer, _ driver.Client) { s.reply("HTTP/1.1 400", ":2", ":3") }, errMalformedReply},
+		"garbage":   {func(s *scriptedServer, _ driver.Client) { s.reply("HTTP/1.1 400", ":2", ":3") }, resp.ErrMalformedReply},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -304,8 +304,8 @@ func (r *recorder[T]) drain() []T { return r.take(1 << 30) }
 // tests, servers, and the runtime's cleanup of a garbage-collected go-redis pool. A test that calls it cannot run
 // in parallel.
 func countGoroutines() (count int) {
-	// Stack traces include file paths, so the first pattern matches this package as well as its subpackages.
-	counted := []string{"internal/redis/transport/", "internal/redis/goredis.", "redis/go-redis/"}
+	// Stack traces include file paths, so each pattern matches a package as well as its subpackages.
+	counted := []string{"internal/redis/transport/", "internal/redis/goredis/", "redis/go-redis/"}
 	ignored := []string{"transport.Test", "redlocktest.", "maintnotifications.", "runtime.runCleanups"}
 	buf := make([]byte, 4<<20)
 	for stack := range strings.SplitSeq(string(buf[:runtime.Stack(buf, true)]), "\n\n") {

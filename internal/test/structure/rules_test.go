@@ -52,7 +52,7 @@ var layers = [][]string{
 	{"node"},
 	{"internal/redis/transport", "internal/redis/goredis", "internal/redis/address"},
 	{"internal/redis/transport/upstream", "internal/redis/transport/pipeline", "internal/redis/transport/health"},
-	{"internal/redis/cluster", "internal/redis/servercheck"},
+	{"internal/redis/cluster", "internal/redis/servercheck", "internal/redis/goredis/dialer"},
 	{"internal/redis/goredis/userclient"},
 	{"internal/redis/driver", "internal/redis/transport/peers", "internal/redis/transport/ledger"},
 	{"internal/redis/wire/printscript"},
@@ -62,7 +62,7 @@ var layers = [][]string{
 	{
 		"quorum", "internal/keyspace", "internal/locker/admission", "internal/locker/bootclock", "internal/locker/event",
 		"internal/locker/tokens", "internal/locker/waiting/timerheap", "internal/locker/held/backlog",
-		"internal/redis/goredis/neweroptions",
+		"internal/redis/goredis/neweroptions", "internal/redis/goredis/resp", "internal/redis/goredis/background",
 	},
 	{"internal/padding", "internal/opaque"},
 	{lockerHalf, redisHalf}, // These two contain only documentation.
@@ -89,6 +89,7 @@ var clientSetup = []string{
 var goRedisUsers = []string{
 	"internal/redis/goredis", "internal/redis/address", "internal/redis/cluster",
 	"internal/redis/goredis/neweroptions", "internal/redis/goredis/userclient",
+	"internal/redis/goredis/dialer", "internal/redis/goredis/resp",
 	"node", "redlock", "leader",
 }
 

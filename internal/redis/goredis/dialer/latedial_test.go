@@ -1,4 +1,4 @@
-package goredis
+package dialer
 
 import (
 	"context"
@@ -48,11 +48,11 @@ type serverConn struct {
 	server string
 }
 
-func (s *tlsServers) newDialer(t *testing.T, addr string) *dialer {
+func (s *tlsServers) newDialer(t *testing.T, addr string) *Dialer {
 	s.untilTestEnds = t.Context()
 	s.handshakes = make(map[string]int)
 	options := &redis.Options{Addr: addr, Dialer: s.dial, TLSConfig: new(tls.Config), DialTimeout: tlsDialTimeout}
-	return newDialer(t.Context(), options, tlsNodeTimeout)
+	return New(t.Context(), options, tlsNodeTimeout)
 }
 
 func (s *tlsServers) routeTo(route ...string) {
@@ -107,11 +107,11 @@ func (s *tlsServers) connectTCP(ctx context.Context) (server string, err error) 
 }
 
 // dialUntilConnected retries until a dial succeeds, and returns the server reached and the total time.
-func dialUntilConnected(t *testing.T, d *dialer) (server string, took time.Duration) {
+func dialUntilConnected(t *testing.T, d *Dialer) (server string, took time.Duration) {
 	t.Helper()
 	began := time.Now()
 	for time.Since(began) < time.Minute {
-		if conn, err := d.dialForRequest("tcp", "master"); err == nil {
+		if conn, err := d.DialForRequest("tcp", "master"); err == nil {
 			return conn.(serverConn).server, time.Since(began)
 		}
 	}
@@ -121,11 +121,11 @@ func dialUntilConnected(t *testing.T, d *dialer) (server string, took time.Durat
 
 // startDialToFrozenServer makes a request that times out on the server "frozen". Its dial continues in the background
 // as a "late dial".
-func startDialToFrozenServer(t *testing.T, servers *tlsServers, d *dialer) {
+func startDialToFrozenServer(t *testing.T, servers *tlsServers, d *Dialer) {
 	t.Helper()
 	servers.handshakeTimes["frozen"] = frozenHandshake
 	servers.routeTo("frozen")
-	_, err := d.dialForRequest("tcp", "master")
+	_, err := d.DialForRequest("tcp", "master")
 	require.Equal(t, "dial to the frozen server", err, context.DeadlineExceeded)
 }
 
@@ -162,7 +162,7 @@ func TestLateDialDoesNotHideTheErrorOfASuccessor(t *testing.T) {
 		d := servers.newDialer(t, "master")
 		startDialToFrozenServer(t, &servers, d)
 		servers.routeTo("next")
-		_, err := d.dialForRequest("tcp", "master")
+		_, err := d.DialForRequest("tcp", "master")
 		require.Equal[error](t, "error", err, syscall.ECONNREFUSED)
 	})
 }
@@ -190,7 +190,7 @@ func TestRepeatedHandshakeReplacesALateDialToTheSameAddress(t *testing.T) {
 		startDialToFrozenServer(t, &servers, d)
 		synctest.Wait()
 		servers.handshakeTimes["frozen"] = time.Millisecond // A proxy has changed its backend.
-		d.mayRepeatHandshake.Store(true)
+		d.AllowRepeatedHandshake()
 		for _, dial := range []string{"the repeated dial", "the next dial"} {
 			_, took := dialUntilConnected(t, d)
 			require.Equal(t, "time of "+dial, took, time.Millisecond)
@@ -198,21 +198,21 @@ func TestRepeatedHandshakeReplacesALateDialToTheSameAddress(t *testing.T) {
 	})
 }
 
-// A hedge is a speculative dial by dialAnotherServer. It connects only if the address now points to a different server.
+// A hedge is a speculative dial by DialAnotherServer. It connects only if the address now points to a different server.
 func TestHedgeUsesTheConnectionToAnotherServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		servers := tlsServers{handshakeTimes: map[string]time.Duration{"paused": 0, "next": time.Millisecond}}
 		d := servers.newDialer(t, "master")
 		servers.routeTo("paused")
 		dialUntilConnected(t, d)
-		require.Equal(t, "hedge before the move", d.dialAnotherServer("tcp", "master"), false)
+		require.Equal(t, "hedge before the move", d.DialAnotherServer("tcp", "master"), false)
 		servers.routeTo("next")
-		require.Equal(t, "first hedge", d.dialAnotherServer("tcp", "master"), true)
+		require.Equal(t, "first hedge", d.DialAnotherServer("tcp", "master"), true)
 		// The pool may have given that hedge an idle connection to the paused server.
-		require.Equal(t, "second hedge", d.dialAnotherServer("tcp", "master"), true)
+		require.Equal(t, "second hedge", d.DialAnotherServer("tcp", "master"), true)
 		server, _ := dialUntilConnected(t, d)
 		require.Equal(t, "server", server, "next")
-		require.Equal(t, "hedge after the move", d.dialAnotherServer("tcp", "master"), false)
+		require.Equal(t, "hedge after the move", d.DialAnotherServer("tcp", "master"), false)
 		require.Equal(t, "handshakes with the paused server", servers.handshakesWith("paused"), 1)
 		require.Equal(t, "handshakes with the next server", servers.handshakesWith("next"), 1)
 	})
@@ -233,7 +233,7 @@ func TestSubscriptionBehindSentinelMakesOneHandshake(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		servers := tlsServers{handshakeTimes: map[string]time.Duration{"slow": slowHandshake}}
 		servers.routeTo("slow")
-		_, err := servers.newDialer(t, userclient.FailoverAddr).dial(t.Context(), "tcp", "master")
+		_, err := servers.newDialer(t, userclient.FailoverAddr).Dial(t.Context(), "tcp", "master")
 		require.NoError(t, err)
 		require.Equal(t, "handshakes", servers.handshakesWith("slow"), 1)
 	})

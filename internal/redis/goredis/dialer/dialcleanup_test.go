@@ -1,4 +1,4 @@
-package goredis
+package dialer
 
 import (
 	"context"
@@ -56,8 +56,15 @@ type dialScript struct {
 
 // numberedConn is a connection that records which dial created it, counting from 1.
 type numberedConn struct {
-	countedSocket
+	driver.NoConn
 	number int
+	// open is the number of open connections of the dialScript.
+	open *atomic.Int32
+}
+
+func (c numberedConn) Close() error {
+	c.open.Add(-1)
+	return nil
 }
 
 func newDialScript(dials ...scriptedDial) *dialScript {
@@ -89,7 +96,7 @@ func (s *dialScript) dial(ctx context.Context, _, _ string) (net.Conn, error) {
 	}
 	s.outcomes[number-1] = fmt.Sprintf("connects at %v", time.Since(s.began))
 	s.open.Add(1)
-	return numberedConn{countedSocket: countedSocket{Conn: driver.NoConn{}, count: &s.open}, number: number}, nil
+	return numberedConn{number: number, open: &s.open}, nil
 }
 
 func (d scriptedDial) run(ctx context.Context) error {
@@ -181,11 +188,11 @@ func runDialCases(t *testing.T, addr string, config *tls.Config, cases map[strin
 				options := script.options(addr)
 				options.TLSConfig = config
 				parent := &childCounter{Context: untilClosed}
-				d := newDialer(parent, options, requestWait/2)
+				d := New(parent, options, requestWait/2)
 				var requests []string
 				for _, at := range c.requestsAt {
 					time.Sleep(at - time.Since(script.began))
-					requests = append(requests, script.closeAndDescribe(d.dialForRequest("tcp", addr)))
+					requests = append(requests, script.closeAndDescribe(d.DialForRequest("tcp", addr)))
 				}
 				script.requireOutcomes(t, c.wantDials)
 				require.Equal(t, "requests", strings.Join(requests, ", "), c.wantRequests)

@@ -1,4 +1,4 @@
-package goredis
+package resp
 
 import (
 	"bufio"
@@ -17,6 +17,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/redis/driver"
+	_ "github.com/quorumlock/redlock/internal/test/nodns"
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
@@ -32,6 +33,24 @@ func (c *cannedConn) Write(p []byte) (int, error)    { return c.written.Write(p)
 func (*cannedConn) SetReadDeadline(time.Time) error  { return nil }
 func (*cannedConn) SetWriteDeadline(time.Time) error { return nil }
 
+// noHelloHook refuses HELLO without sending it, so that a cannedConn sees only the command under test.
+type noHelloHook struct{}
+
+func (noHelloHook) DialHook(next redis.DialHook) redis.DialHook { return next }
+
+func (noHelloHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return next
+}
+
+func (noHelloHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+	return func(ctx context.Context, cmd redis.Cmder) error {
+		if cmd.Name() == "hello" {
+			return ServerError("ERR unknown command 'hello'")
+		}
+		return next(ctx, cmd)
+	}
+}
+
 // runInGoRedis has go-redis send a command and read the given reply. It returns the bytes that go-redis has written.
 func runInGoRedis(cmd *redis.Cmd, reply string) string {
 	conn := &cannedConn{replies: strings.NewReader(reply)}
@@ -43,7 +62,7 @@ func runInGoRedis(cmd *redis.Cmd, reply string) string {
 		DisableIdentity: true,
 	})
 	defer client.Close()
-	OmitHelloOn(client)
+	client.AddHook(noHelloHook{})
 	_ = client.Process(context.Background(), cmd)
 	return conn.written.String()
 }
@@ -55,7 +74,7 @@ func TestCommandsAreEncodedAsByGoRedis(t *testing.T) {
 		{"evalsha", 0, -1, 9, 10, math.MaxInt, int64(math.MinInt64), int64(math.MaxInt64), uint64(0), uint64(math.MaxUint64)},
 	} {
 		cmd := redis.NewCmd(t.Context(), words...)
-		encoded, ok := appendCommands([]byte("before"), []redis.Cmder{cmd, cmd})
+		encoded, ok := AppendCommands([]byte("before"), []redis.Cmder{cmd, cmd})
 		require.Equal(t, "ok", ok, true)
 		require.Equal(t, "encoding", string(encoded), "before"+strings.Repeat(runInGoRedis(cmd, "+OK\r\n"), 2))
 	}
@@ -82,7 +101,7 @@ func TestMalformedRepliesAreRefused(t *testing.T) {
 		"too deep a map":      strings.Repeat("%1\r\n", maxListDepth+1),
 		"an answer over HTTP": "HTTP/1.1 400 Bad Request\r\n",
 	} {
-		if _, err := readValue(bufio.NewReader(strings.NewReader(reply)), 0); !errors.Is(err, errMalformedReply) {
+		if _, err := ReadValue(bufio.NewReader(strings.NewReader(reply)), 0); !errors.Is(err, ErrMalformedReply) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -109,7 +128,7 @@ func allocatedBytes() uint64 {
 	return stats.TotalAlloc
 }
 
-// readValue must allocate memory in proportion to its input, reject truncated replies, and agree with go-redis.
+// ReadValue must allocate memory in proportion to its input, reject truncated replies, and agree with go-redis.
 func FuzzReadValue(f *testing.F) {
 	for _, seed := range []string{
 		"+OK\r\n", "-NOSCRIPT No matching script\r\n", ":-12\r\n", "$0\r\n\r\n", "$4\r\na\r\nb\r\n", "$-1\r\n", "*-1\r\n", "_\r\n",
@@ -124,7 +143,7 @@ func FuzzReadValue(f *testing.F) {
 		source := strings.NewReader(input + next)
 		in := bufio.NewReaderSize(source, 16) // The smallest buffer makes short inputs cross its end.
 		before := allocatedBytes()
-		value, err := readValue(in, 0)
+		value, err := ReadValue(in, 0)
 		if allocated := allocatedBytes() - before; allocated > uint64(1<<20+100*len(input)) {
 			t.Fatalf("%d bytes of input took %d bytes of memory", len(input), allocated)
 		}
@@ -132,14 +151,14 @@ func FuzzReadValue(f *testing.F) {
 			return
 		}
 		reply := (input + next)[:int(source.Size())-source.Len()-in.Buffered()]
-		if _, err := readValue(bufio.NewReader(strings.NewReader(reply[:len(reply)-1])), 0); err == nil {
+		if _, err := ReadValue(bufio.NewReader(strings.NewReader(reply[:len(reply)-1])), 0); err == nil {
 			t.Fatalf("%q is accepted without its last byte", reply)
 		}
 		if strings.Contains(reply, "%") {
 			return // go-redis gives a map another type, and forgets its order.
 		}
 		ours := redis.NewCmd(t.Context(), "get", "a")
-		setResult(ours, value)
+		SetResult(ours, value)
 		theirs := redis.NewCmd(t.Context(), "get", "a")
 		runInGoRedis(theirs, reply)
 		if _, isList := value.([]any); isList && errors.As(theirs.Err(), new(redis.Error)) {
@@ -152,7 +171,7 @@ func FuzzReadValue(f *testing.F) {
 
 // The application's OnConnect function may switch to RESP3.
 func TestMapIsReadAsAList(t *testing.T) {
-	value, err := readValue(bufio.NewReader(strings.NewReader("%2\r\n+a\r\n:1\r\n+b\r\n_\r\n")), 0)
+	value, err := ReadValue(bufio.NewReader(strings.NewReader("%2\r\n+a\r\n:1\r\n+b\r\n_\r\n")), 0)
 	require.NoError(t, err)
 	require.Equal(t, "value", describe(value), describe([]any{"a", int64(1), "b", nil}))
 }
@@ -179,10 +198,10 @@ func TestTruncatedReplyReportsTheSocketError(t *testing.T) {
 		"+OK\r\n", "$2\r\nab\r\n", "=4\r\ntxt:\r\n", "*2\r\n:1\r\n:2\r\n", "%1\r\n+a\r\n:1\r\n", strings.Repeat("*1\r\n", maxListDepth) + "_\r\n",
 	} {
 		for length := range len(reply) {
-			_, err := readValue(bufio.NewReader(strings.NewReader(reply[:length])), 0)
+			_, err := ReadValue(bufio.NewReader(strings.NewReader(reply[:length])), 0)
 			require.Equal(t, fmt.Sprintf("%q", reply[:length]), err, io.EOF)
 		}
-		_, err := readValue(bufio.NewReader(strings.NewReader(reply)), 0)
+		_, err := ReadValue(bufio.NewReader(strings.NewReader(reply)), 0)
 		require.Equal(t, fmt.Sprintf("%q", reply), err, nil)
 	}
 }

@@ -1,4 +1,7 @@
-package goredis
+// Package dialer opens connections with the Dialer function of the application's go-redis client. It limits how long a
+// request waits for a dial, passes the connection of a slow dial to a later request, avoids repeated TLS handshakes with
+// a busy server, and makes go-redis leave an unresponsive Sentinel.
+package dialer
 
 import (
 	"cmp"
@@ -11,6 +14,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/redis/driver"
+	"github.com/quorumlock/redlock/internal/redis/goredis/background"
 	"github.com/quorumlock/redlock/internal/redis/goredis/neweroptions"
 	"github.com/quorumlock/redlock/internal/redis/goredis/userclient"
 )
@@ -18,7 +22,7 @@ import (
 // maxLateConnAge is how long the connection of a late dial waits for a request. It exceeds the pause between two probes.
 const maxLateConnAge = 5 * time.Second
 
-// dialer calls the Dialer of the application's client.
+// Dialer calls the Dialer of the application's client.
 //
 // A request waits for a dial only briefly, so that a host that is down delays nobody. But a DNS lookup, a proxy or a
 // Sentinel may need longer. So one late dial continues for as long as the application's options allow, and its
@@ -31,7 +35,7 @@ const maxLateConnAge = 5 * time.Second
 //
 // When a lock is about to expire, one dial does not yield. Behind a proxy, the same IP address and port may lead to a
 // successor by then.
-type dialer struct {
+type Dialer struct {
 	programDial driver.DialFunc
 	// untilClosed ends when the client is closed.
 	untilClosed context.Context
@@ -44,7 +48,7 @@ type dialer struct {
 	// sentinelTimeout is how long go-redis may wait for the reply of a Sentinel.
 	sentinelTimeout time.Duration
 	// sentinelChange makes go-redis leave a Sentinel that hangs. It is nil unless the client follows a Sentinel.
-	sentinelChange *backgroundTask
+	sentinelChange *background.Task
 	// lateDials are the dials that have outlasted their requests.
 	lateDials lateDials
 	// offers hands over a late dial that has finished. The receiver calls accept.
@@ -55,11 +59,12 @@ type dialer struct {
 	mayRepeatHandshake atomic.Bool
 }
 
-func newDialer(untilClosed context.Context, options *redis.Options, nodeTimeout time.Duration) *dialer {
+// New returns a Dialer for the options of the application's client. untilClosed ends when the client is closed.
+func New(untilClosed context.Context, options *redis.Options, nodeTimeout time.Duration) *Dialer {
 	maxWait := 2 * nodeTimeout // A dial with TLS takes three round trips, and a node timeout allows for two.
 	// go-redis stores "no limit" as a DialTimeout of 0.
-	programTimeout := min(cmp.Or(options.DialTimeout, maxSetupTime), maxSetupTime)
-	d := &dialer{
+	programTimeout := min(cmp.Or(options.DialTimeout, background.MaxSetupTime), background.MaxSetupTime)
+	d := &Dialer{
 		programDial:     options.Dialer,
 		untilClosed:     untilClosed,
 		maxWait:         maxWait,
@@ -69,10 +74,10 @@ func newDialer(untilClosed context.Context, options *redis.Options, nodeTimeout 
 		sentinelTimeout: max(options.ReadTimeout, 0),
 	}
 	if options.Addr == userclient.FailoverAddr {
-		d.sentinelChange = &backgroundTask{untilClosed: untilClosed, step: func(ctx context.Context) {
+		d.sentinelChange = &background.Task{UntilClosed: untilClosed, Step: func(ctx context.Context) {
 			dial := d.newPendingDial(ctx, avoidance{lateDials: true})
 			defer dial.giveUp()
-			dial.conn, dial.err = d.dialPastSilentSentinel(dial.whileWanted, options.Network, options.Addr)
+			dial.conn, dial.err = d.DialPastSilentSentinel(dial.whileWanted, options.Network, options.Addr)
 			if dial.err == nil {
 				d.offerToNextRequest(dial)
 			}
@@ -81,9 +86,9 @@ func newDialer(untilClosed context.Context, options *redis.Options, nodeTimeout 
 	return d
 }
 
-// dialForRequest returns a connection or an error within maxWait. It takes no context, because the dial may have to
+// DialForRequest returns a connection or an error within maxWait. It takes no context, because the dial may have to
 // outlast the request.
-func (d *dialer) dialForRequest(network, addr string) (net.Conn, error) {
+func (d *Dialer) DialForRequest(network, addr string) (net.Conn, error) {
 	timeout := time.After(d.maxWait)
 	yields := d.usesTLS && !d.mayRepeatHandshake.Swap(false)
 	for {
@@ -127,10 +132,13 @@ func (d *dialer) dialForRequest(network, addr string) (net.Conn, error) {
 	}
 }
 
-// dialAnotherServer reports whether a connection waits for the next request. If none does, it makes one, unless the
+// AllowRepeatedHandshake exempts the dial of the next request from yielding to a late dial.
+func (d *Dialer) AllowRepeatedHandshake() { d.mayRepeatHandshake.Store(true) }
+
+// DialAnotherServer reports whether a connection waits for the next request. If none does, it makes one, unless the
 // address leads to the server that was reached last. A dial that takes longer than maxWait continues in the background
 // for a later call.
-func (d *dialer) dialAnotherServer(network, addr string) bool {
+func (d *Dialer) DialAnotherServer(network, addr string) bool {
 	if d.lateDials.find((*pendingDial).hasConn) != nil {
 		return true
 	}
@@ -153,7 +161,7 @@ func (d *dialer) dialAnotherServer(network, addr string) bool {
 }
 
 // newPendingDial prepares a dial. It avoids servers only with TLS.
-func (d *dialer) newPendingDial(ctx context.Context, avoided avoidance) *pendingDial {
+func (d *Dialer) newPendingDial(ctx context.Context, avoided avoidance) *pendingDial {
 	dial := &pendingDial{began: time.Now(), finished: make(chan struct{}), noLongerLate: make(chan struct{})}
 	dial.whileWanted, dial.giveUp = context.WithCancel(ctx)
 	if d.usesTLS {
@@ -163,10 +171,10 @@ func (d *dialer) newPendingDial(ctx context.Context, avoided avoidance) *pending
 	return dial
 }
 
-func (d *dialer) startDial(network, addr string, avoided avoidance) *pendingDial {
+func (d *Dialer) startDial(network, addr string, avoided avoidance) *pendingDial {
 	dial := d.newPendingDial(d.untilClosed, avoided)
 	go func() {
-		dial.conn, dial.err = d.dial(dial.whileWanted, network, addr)
+		dial.conn, dial.err = d.Dial(dial.whileWanted, network, addr)
 		close(dial.finished)
 		if dial.hasConn() {
 			d.lateDials.giveUpReplacedBy(dial)
@@ -176,7 +184,7 @@ func (d *dialer) startDial(network, addr string, avoided avoidance) *pendingDial
 }
 
 // keepAsLateDial keeps a dial running for a later request, or else discards it. It reports whether the dial was kept.
-func (d *dialer) keepAsLateDial(dial *pendingDial) bool {
+func (d *Dialer) keepAsLateDial(dial *pendingDial) bool {
 	if !d.lateDials.add(dial) {
 		dial.discard()
 		return false
@@ -186,7 +194,7 @@ func (d *dialer) keepAsLateDial(dial *pendingDial) bool {
 }
 
 // finishLateDial waits for a dial, and offers its connection to the next request.
-func (d *dialer) finishLateDial(dial *pendingDial) {
+func (d *Dialer) finishLateDial(dial *pendingDial) {
 	defer dial.giveUp()
 	select {
 	case <-dial.finished:
@@ -205,7 +213,7 @@ func (d *dialer) finishLateDial(dial *pendingDial) {
 }
 
 // offerToNextRequest hands the connection of a dial to a request that comes soon, or else closes it.
-func (d *dialer) offerToNextRequest(dial *pendingDial) (wasTaken bool) {
+func (d *Dialer) offerToNextRequest(dial *pendingDial) (wasTaken bool) {
 	select {
 	case d.offers <- dial:
 		return true
@@ -217,13 +225,13 @@ func (d *dialer) offerToNextRequest(dial *pendingDial) (wasTaken bool) {
 }
 
 // accept returns the connection of an offered dial, which is then no longer late.
-func (d *dialer) accept(offered *pendingDial) net.Conn {
+func (d *Dialer) accept(offered *pendingDial) net.Conn {
 	d.lateDials.remove(offered)
 	return offered.conn
 }
 
-// dial takes as long as the application's options allow. Behind Sentinel, a slow dial may mean that the Sentinel hangs.
-func (d *dialer) dial(ctx context.Context, network, addr string) (net.Conn, error) {
+// Dial takes as long as the application's options allow. Behind Sentinel, a slow dial may mean that the Sentinel hangs.
+func (d *Dialer) Dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	if d.sentinelChange != nil {
 		var hasReachedServer atomic.Bool
 		if d.usesTLS {
@@ -232,25 +240,25 @@ func (d *dialer) dial(ctx context.Context, network, addr string) (net.Conn, erro
 		overdue := time.AfterFunc(d.maxWait, func() {
 			// Otherwise the Sentinel has answered, and a further dial would only cost the slow master a handshake.
 			if !hasReachedServer.Load() {
-				d.sentinelChange.start()
+				d.sentinelChange.Start()
 			}
 		})
 		defer overdue.Stop()
 	}
 	conn, err := d.dialWithin(ctx, d.timeout, network, addr)
 	if d.sentinelChange != nil && mayHaveKeptUnreachableSentinel(err) {
-		d.sentinelChange.start() // The dial was not overdue if go-redis has remembered the timeout of an earlier one.
+		d.sentinelChange.Start() // The dial was not overdue if go-redis has remembered the timeout of an earlier one.
 	}
 	return conn, err
 }
 
-func (d *dialer) dialWithin(ctx context.Context, timeout time.Duration, network, addr string) (net.Conn, error) {
+func (d *Dialer) dialWithin(ctx context.Context, timeout time.Duration, network, addr string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	return d.programDial(ctx, network, addr)
 }
 
-// dialPastSilentSentinel reaches the master even if the Sentinel that go-redis has chosen hangs.
+// DialPastSilentSentinel reaches the master even if the Sentinel that go-redis has chosen hangs.
 //
 // go-redis keeps its Sentinel when a dial ends with a context error, and so asks the same one forever. Without a
 // deadline it does give that Sentinel up, but only after eight read timeouts, which are 40 s by default. So the first
@@ -259,7 +267,7 @@ func (d *dialer) dialWithin(ctx context.Context, timeout time.Duration, network,
 //
 // Only one such dial may run at a time, or one whose time has run out would drop the Sentinel that another has just
 // found. Ordinary dials do not wait for it, because it may hang on an old master while Sentinel names a new one.
-func (d *dialer) dialPastSilentSentinel(ctx context.Context, network, addr string) (net.Conn, error) {
+func (d *Dialer) DialPastSilentSentinel(ctx context.Context, network, addr string) (net.Conn, error) {
 	firstTry, cancel := context.WithTimeout(ctx, d.timeout)
 	defer cancel()
 	conn, err := d.programDial(sentinelDroppingContext{Context: firstTry}, network, addr)
@@ -279,7 +287,7 @@ func mayHaveKeptUnreachableSentinel(err error) bool {
 }
 
 // dropSentinel makes go-redis give up its Sentinel, by a dial whose time has run out before anything is sent.
-func (d *dialer) dropSentinel(ctx context.Context, network, addr string) {
+func (d *Dialer) dropSentinel(ctx context.Context, network, addr string) {
 	expired, cancel := context.WithTimeout(ctx, 0)
 	defer cancel()
 	if conn, err := d.programDial(sentinelDroppingContext{Context: expired}, network, addr); err == nil {

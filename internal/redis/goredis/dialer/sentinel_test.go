@@ -1,4 +1,4 @@
-package goredis
+package dialer
 
 import (
 	"bufio"
@@ -59,7 +59,7 @@ func TestDialSwitchesFromAnUnreachableSentinel(t *testing.T) {
 				},
 			})
 			defer appClient.Close()
-			d := newDialer(t.Context(), appClient.Options(), 50*time.Millisecond)
+			d := New(t.Context(), appClient.Options(), 50*time.Millisecond)
 			waitForConnection(t, d)
 			isFirstChosen.Store(true)
 			stopHost()
@@ -75,10 +75,10 @@ func TestDialSwitchesFromAnUnreachableSentinel(t *testing.T) {
 }
 
 // waitForConnection dials every 200 ms until a dial succeeds, and fails the test after 10 s.
-func waitForConnection(t *testing.T, d *dialer) {
+func waitForConnection(t *testing.T, d *Dialer) {
 	t.Helper()
 	for limit := time.Now().Add(10 * time.Second); ; time.Sleep(200 * time.Millisecond) {
-		conn, err := d.dialForRequest("tcp", userclient.FailoverAddr)
+		conn, err := d.DialForRequest("tcp", userclient.FailoverAddr)
 		if err == nil {
 			_ = conn.Close()
 			return

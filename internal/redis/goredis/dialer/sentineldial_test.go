@@ -1,4 +1,4 @@
-package goredis
+package dialer
 
 import (
 	"context"
@@ -6,8 +6,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/redis/driver"
 	"github.com/quorumlock/redlock/internal/redis/goredis/neweroptions"
@@ -84,38 +82,10 @@ func TestDialPastASilentSentinelTriesTwice(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				script := newDialScript(c.dials...)
-				d := newDialer(t.Context(), script.options(userclient.FailoverAddr), requestWait/2)
+				d := New(t.Context(), script.options(userclient.FailoverAddr), requestWait/2)
 				ctx, cancel := context.WithTimeout(t.Context(), c.limit)
 				defer cancel()
-				script.closeAndDescribe(d.dialPastSilentSentinel(ctx, "tcp", userclient.FailoverAddr))
-				script.requireOutcomes(t, c.wantDials)
-			})
-		})
-	}
-}
-
-// The application replaces the client inside its wrapper. A background connection attempt makes an extra dial, to get
-// past an unresponsive Sentinel, only if the current client uses Sentinel. An empty wantDials means no dial.
-func TestWrapperDialsPastASentinelOnlyIfItFollowsOne(t *testing.T) {
-	for name, c := range map[string]struct{ firstAddr, currentAddr, wantDials string }{
-		"behind Sentinel":                 {userclient.FailoverAddr, userclient.FailoverAddr, "connects at 0s"},
-		"without Sentinel":                {"127.0.0.1:1", "127.0.0.1:1", ""},
-		"replaced by one without":         {userclient.FailoverAddr, "127.0.0.1:1", ""},
-		"replaced by one of another type": {userclient.FailoverAddr, "", ""},
-	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				script := newDialScript(scriptedDial{})
-				wrapper := &unexportedWrapper{redis.NewClient(script.options(c.firstAddr))}
-				borrowed := newAdapter(t, wrapper, time.Second).(*borrowedClient)
-				_ = wrapper.Close()
-				if c.currentAddr == "" {
-					wrapper.UniversalClient = redis.NewClusterClient(&redis.ClusterOptions{Dialer: script.dial})
-				} else {
-					wrapper.UniversalClient = redis.NewClient(script.options(c.currentAddr))
-				}
-				wrapper.AddHook(pipelineHook(func(context.Context, []redis.Cmder, redis.ProcessPipelineHook) error { return nil }))
-				<-borrowed.backgroundConnect.start()
+				script.closeAndDescribe(d.DialPastSilentSentinel(ctx, "tcp", userclient.FailoverAddr))
 				script.requireOutcomes(t, c.wantDials)
 			})
 		})
@@ -140,12 +110,12 @@ func TestHedgeGivesUpOrKeepsItsDial(t *testing.T) {
 				script := newDialScript(scriptedDial{server: "a"}, c.hedge)
 				options := script.options("127.0.0.1:1")
 				options.TLSConfig = new(tls.Config)
-				client := newAdapter(t, redis.NewClient(options), requestWait/2).(*ownConnectionsClient)
-				require.Equal(t, "before any server is known", client.DialAnotherServer(), false)
-				script.closeAndDescribe(client.dialer.dialForRequest("tcp", "127.0.0.1:1"))
-				require.Equal(t, "immediately", client.DialAnotherServer(), c.wantImmediately)
+				d := New(t.Context(), options, requestWait/2)
+				require.Equal(t, "before any server is known", d.DialAnotherServer("tcp", "127.0.0.1:1"), false)
+				script.closeAndDescribe(d.DialForRequest("tcp", "127.0.0.1:1"))
+				require.Equal(t, "immediately", d.DialAnotherServer("tcp", "127.0.0.1:1"), c.wantImmediately)
 				time.Sleep(3*time.Second - time.Since(script.began))
-				require.Equal(t, "later", client.DialAnotherServer(), c.wantLater)
+				require.Equal(t, "later", d.DialAnotherServer("tcp", "127.0.0.1:1"), c.wantLater)
 				script.requireOutcomes(t, c.wantDials)
 			})
 		})
@@ -162,10 +132,10 @@ func TestOneRepeatedHandshakeOutlastsItsRequest(t *testing.T) {
 		script := newDialScript(frozen, scriptedDial{server: "a", takes: 3 * time.Second}, frozen)
 		options := script.options("127.0.0.1:1")
 		options.TLSConfig = new(tls.Config)
-		client := newAdapter(t, redis.NewClient(options), requestWait/2).(*ownConnectionsClient)
-		request := func() string { return script.closeAndDescribe(client.dialer.dialForRequest("tcp", "127.0.0.1:1")) }
+		d := New(t.Context(), options, requestWait/2)
+		request := func() string { return script.closeAndDescribe(d.DialForRequest("tcp", "127.0.0.1:1")) }
 		request()
-		client.AllowRepeatedHandshake()
+		d.AllowRepeatedHandshake()
 		request()
 		request()
 		time.Sleep(2 * time.Second)
@@ -183,10 +153,10 @@ func TestHedgeIgnoresFailedDialsAndRepeatsNoHandshake(t *testing.T) {
 		options := script.options("127.0.0.1:1")
 		options.TLSConfig = new(tls.Config)
 		options.Dialer = driver.WithoutDialErrors(options.Dialer)
-		d := newDialer(t.Context(), options, requestWait/2)
-		script.closeAndDescribe(d.dialForRequest("tcp", "127.0.0.1:1"))
+		d := New(t.Context(), options, requestWait/2)
+		script.closeAndDescribe(d.DialForRequest("tcp", "127.0.0.1:1"))
 		for range 4 {
-			require.Equal(t, "a connection is ready", d.dialAnotherServer("tcp", "127.0.0.1:1"), false)
+			require.Equal(t, "a connection is ready", d.DialAnotherServer("tcp", "127.0.0.1:1"), false)
 		}
 		script.requireOutcomes(t, "connects at 0s, fails at 0s, fails at 4s, fails at 1s, fails at 1s")
 	})

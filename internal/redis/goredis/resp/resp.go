@@ -1,4 +1,6 @@
-package goredis
+// Package resp encodes commands and parses replies in RESP, the protocol of Redis. It implements only the subset that
+// package goredis needs on its own connections. Values have the types that go-redis gives to the result of a redis.Cmd.
+package resp
 
 import (
 	"bufio"
@@ -12,9 +14,6 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// This file has as much of RESP, the protocol of Redis, as a stream needs. Values have the types that go-redis gives to
-// the result of a redis.Cmd.
-
 const (
 	// maxLineLength limits an error or a status. An error may quote a key.
 	maxLineLength = 1 << 20
@@ -27,11 +26,12 @@ const (
 	maxPreallocatedElements = 1024
 )
 
-var errMalformedReply = errors.New("the server's reply does not follow the Redis protocol")
+// ErrMalformedReply means that a reply is not valid RESP, or exceeds one of the limits above.
+var ErrMalformedReply = errors.New("the server's reply does not follow the Redis protocol")
 
-// appendCommands appends the encoding of commands to a buffer. ok is false if only go-redis can send them, or read their
+// AppendCommands appends the encoding of commands to a buffer. ok is false if only go-redis can send them, or read their
 // results. That happens if a hook has added a command or an argument of another type.
-func appendCommands(buffer []byte, cmds []redis.Cmder) (extended []byte, ok bool) {
+func AppendCommands(buffer []byte, cmds []redis.Cmder) (extended []byte, ok bool) {
 	for _, cmd := range cmds {
 		generic, isGeneric := cmd.(*redis.Cmd)
 		if !isGeneric {
@@ -77,12 +77,12 @@ func appendString[Text string | []byte](buffer []byte, text Text) []byte {
 	return append(buffer, '\r', '\n')
 }
 
-// readValue reads one reply: an int64, a string, a server's error, nil, or a []any of these. depth is the number of lists
+// ReadValue reads one reply: an int64, a string, a server's error, nil, or a []any of these. depth is the number of lists
 // around it. After an error the position of in is unknown.
 //
 // The connections use RESP2, unless the application's OnConnect function changes that. So the three types of RESP3 that
 // our commands can get are read too, and given as in RESP2.
-func readValue(in *bufio.Reader, depth int) (any, error) {
+func ReadValue(in *bufio.Reader, depth int) (any, error) {
 	line, err := readLine(in)
 	if err != nil {
 		return nil, err
@@ -92,7 +92,7 @@ func readValue(in *bufio.Reader, depth int) (any, error) {
 	case '+':
 		return string(text), nil
 	case '-':
-		return serverError(text), nil
+		return ServerError(text), nil
 	case '_':
 		return nil, nil
 	}
@@ -118,18 +118,18 @@ func readValue(in *bufio.Reader, depth int) (any, error) {
 	return nil, malformed(line)
 }
 
-// bufferParser reads replies without blocking. Its fields are reused to save allocations.
-type bufferParser struct {
+// BufferParser reads replies without blocking. Its fields are reused to save allocations.
+type BufferParser struct {
 	bytes  bytes.Reader
 	reader bufio.Reader
 }
 
-// readValue reads one reply if in has buffered all of it. Otherwise it leaves in unchanged.
-func (p *bufferParser) readValue(in *bufio.Reader) (value any, isComplete bool) {
+// ReadValue reads one reply if in has buffered all of it. Otherwise it leaves in unchanged.
+func (p *BufferParser) ReadValue(in *bufio.Reader) (value any, isComplete bool) {
 	buffered, _ := in.Peek(in.Buffered()) // Neither Peek nor Discard can fail on buffered bytes.
 	p.bytes.Reset(buffered)
 	p.reader.Reset(&p.bytes)
-	value, err := readValue(&p.reader, 0)
+	value, err := ReadValue(&p.reader, 0)
 	if err != nil {
 		return nil, false
 	}
@@ -181,7 +181,7 @@ func readString(in *bufio.Reader, length int) (string, error) {
 		}
 	}
 	if string(end[:]) != "\r\n" {
-		return "", errMalformedReply
+		return "", ErrMalformedReply
 	}
 	return text.String(), nil
 }
@@ -194,7 +194,7 @@ func readVerbatimString(in *bufio.Reader, length int) (string, error) {
 		return "", err
 	}
 	if len(text) < formatLength || text[formatLength-1] != ':' {
-		return "", errMalformedReply
+		return "", ErrMalformedReply
 	}
 	return text[formatLength:], nil
 }
@@ -202,7 +202,7 @@ func readVerbatimString(in *bufio.Reader, length int) (string, error) {
 func readList(in *bufio.Reader, length, depth int) (any, error) {
 	list := make([]any, 0, min(length, maxPreallocatedElements))
 	for range length {
-		element, err := readValue(in, depth)
+		element, err := ReadValue(in, depth)
 		if err != nil {
 			return nil, err
 		}
@@ -212,5 +212,26 @@ func readList(in *bufio.Reader, length, depth int) (any, error) {
 }
 
 func malformed(line []byte) error {
-	return fmt.Errorf("%w: %.40q", errMalformedReply, string(line[:min(len(line), 40)]))
+	return fmt.Errorf("%w: %.40q", ErrMalformedReply, string(line[:min(len(line), 40)]))
+}
+
+// ServerError is an error of the server that go-redis has not read. It implements redis.Error, and go-redis's
+// functions such as HasErrorPrefix recognise it by its text.
+type ServerError string
+
+func (e ServerError) Error() string { return string(e) }
+func (ServerError) RedisError()     {}
+
+// SetResult stores a result as go-redis does.
+func SetResult(cmd *redis.Cmd, value any) {
+	var err error
+	switch reply := value.(type) {
+	case nil:
+		err = redis.Nil
+	case error:
+		err = reply
+		value = nil
+	}
+	cmd.SetVal(value)
+	cmd.SetErr(err)
 }

@@ -1,4 +1,4 @@
-package goredis
+package dialer
 
 import (
 	"context"
@@ -79,17 +79,17 @@ func requireDialSkipsFrozenServer(t *testing.T, newAppDialer func(*redis.Options
 	options.Dialer = func(ctx context.Context, network, _ string) (net.Conn, error) {
 		return dial(ctx, network, master.Load().(string))
 	}
-	d := newDialer(t.Context(), options, nodeTimeout)
+	d := New(t.Context(), options, nodeTimeout)
 
 	for range 3 {
-		_, err := d.dialForRequest("tcp", "master")
+		_, err := d.DialForRequest("tcp", "master")
 		require.Equal(t, "dial to the frozen server", err, context.DeadlineExceeded)
 	}
 	master.Store(successor.Listener.Addr().String())
-	conn, err := d.dialForRequest("tcp", "master")
+	conn, err := d.DialForRequest("tcp", "master")
 	// A busy machine may need longer than a request waits, but far less than the DialTimeout.
 	for limit := time.Now().Add(options.DialTimeout / 2); err != nil && time.Now().Before(limit); {
-		conn, err = d.dialForRequest("tcp", "master")
+		conn, err = d.DialForRequest("tcp", "master")
 	}
 	if err != nil {
 		t.Fatalf("dial to the successor: %v", err)
