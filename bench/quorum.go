@@ -12,7 +12,7 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// quorumCandidates are the rows of the README's comparison. The first is the baseline of the ratios.
+// quorumCandidates are the rows of the table and the chart. The first is the baseline of the ratios.
 var quorumCandidates = []candidate{
 	{"plain `SET NX`", 1, withCancellableContext(plainLock)},
 	{"redislock", 1, withCancellableContext(openDefaultRedislock)},

@@ -34,9 +34,9 @@ func requireChartMatchesTable(t *testing.T, chartFile, grid string) {
 	}
 }
 
-// If this test fails, regenerate both with: go -C bench run . page ../README.md
-func TestREADMEChartAndTableAreFromOneRun(t *testing.T) {
-	_, grid, _ := tableAbove(string(must(os.ReadFile("../README.md"))), "(`go -C bench run . quorum ")
+// If this test fails, regenerate both with: go -C bench run . page ../docs/benchmarks.md quorum
+func TestDocumentedChartAndTableAreFromOneRun(t *testing.T) {
+	_, grid, _ := tableAbove(string(must(os.ReadFile("../docs/benchmarks.md"))), "(`go -C bench run . quorum ")
 	requireChartMatchesTable(t, "../docs/quorum.svg", grid)
 }
 
