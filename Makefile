@@ -28,8 +28,8 @@ demo: ## run a live demo of locking during node failures
 bench: ## run the Go benchmarks in the bench module, including other libraries
 	go -C bench test -run '^$$' -bench . -benchmem ./...
 
-compare: ## compare throughput, contention and handoff with other libraries (about one minute)
-	@for suite in throughput contend handover nodes waiters; do go -C bench run . $$suite --short || exit 1; done
+compare: ## compare throughput and contention with other libraries (about one minute)
+	@for suite in quorum throughput contend; do go -C bench run . $$suite --short || exit 1; done
 
 ci: ## run the CI checks, installing any missing tools
 	@.ci/run

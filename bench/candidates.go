@@ -17,7 +17,6 @@ import (
 	"github.com/redis/rueidis"
 	"github.com/redis/rueidis/rueidislock"
 
-	"github.com/quorumlock/redlock/chaos"
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/redlock"
@@ -40,11 +39,9 @@ type opener func(*redlocktest.Fleet) subject
 type subject struct {
 	tryLock acquireFunc // makes a single attempt
 	lock    acquireFunc // waits in the library's own way
-	// chaosLock acquires a lock for chaos.Judge, and keeps it renewed until it is released.
-	chaosLock func(ctx context.Context, name string, ttl time.Duration) (*chaos.Taken, error)
-	close     func()
-	locker    *redlock.Locker // nil for other libraries
-	fleet     *redlocktest.Fleet
+	close   func()
+	locker  *redlock.Locker // nil for other libraries
+	fleet   *redlocktest.Fleet
 
 	// cycle acquires and releases a lock. If it is nil, lockAndUnlock uses tryLock.
 	cycle func(ctx context.Context, name string) error
@@ -134,19 +131,11 @@ func newRedlockSubject(l *redlock.Locker, lockOptions ...redlock.LockOption) sub
 		err = l.Bootstrap(context.Background())
 	}
 	abortOnError(err)
-	chaosLock := func(ctx context.Context, name string, _ time.Duration) (*chaos.Taken, error) {
-		handle, err := l.Lock(ctx, name)
-		if err != nil {
-			return nil, err
-		}
-		return &chaos.Taken{Unlock: handle.Unlock, Until: handle.Until, Lost: handle.Context().Done(), Token: handle.Token()}, nil
-	}
 	return subject{
-		tryLock:   acquireWith(l.TryLock),
-		lock:      acquireWith(l.Lock, lockOptions...),
-		chaosLock: chaosLock,
-		close:     func() { _ = l.Close() },
-		locker:    l,
+		tryLock: acquireWith(l.TryLock),
+		lock:    acquireWith(l.Lock, lockOptions...),
+		close:   func() { _ = l.Close() },
+		locker:  l,
 	}
 }
 
@@ -214,20 +203,9 @@ func newRedsyncSubject(clients []redis.UniversalClient, opts ...redsync.Option) 
 			return unlock(m), lock(m, ctx)
 		}
 	}
-	chaosLock := func(ctx context.Context, name string, ttl time.Duration) (*chaos.Taken, error) {
-		m := rs.NewMutex(name, append([]redsync.Option{redsync.WithExpiry(ttl), redsync.WithTries(1000)}, opts...)...)
-		if err := m.LockContext(ctx); err != nil {
-			return nil, err
-		}
-		return keepExtending(m.Until(), ttl, unlock(m), func(ctx context.Context, _ time.Time) time.Time {
-			_, _ = m.ExtendContext(ctx) // After a failure, Until is unchanged.
-			return m.Until()
-		}), nil
-	}
 	return subject{
-		tryLock:   adapt((*redsync.Mutex).TryLockContext),
-		lock:      adapt((*redsync.Mutex).LockContext),
-		chaosLock: chaosLock,
+		tryLock: adapt((*redsync.Mutex).TryLockContext),
+		lock:    adapt((*redsync.Mutex).LockContext),
 		close: func() {
 			for _, c := range clients {
 				_ = c.Close()
@@ -254,80 +232,30 @@ func newRedislockSubject(client *redis.Client) subject {
 			return handle.Release, err
 		}
 	}
-	chaosLock := func(ctx context.Context, name string, ttl time.Duration) (*chaos.Taken, error) {
-		handle, began, err := obtainWithRetries(ctx, locks, name, ttl)
-		if err != nil {
-			return nil, err
-		}
-		return keepExtending(began.Add(ttl), ttl, handle.Release, func(ctx context.Context, until time.Time) time.Time {
-			began := time.Now()
-			if err := handle.Refresh(ctx, ttl, nil); err == nil {
-				return began.Add(ttl)
-			} else if errors.Is(err, redislock.ErrNotObtained) {
-				return began
-			}
-			return until
-		}), nil
-	}
 	// By default, redislock does not wait. Its exponential backoff should start at 16 ms or more, whereas its linear
 	// backoff has no minimum.
 	retrying := &redislock.Options{RetryStrategy: redislock.LinearBackoff(5 * time.Millisecond)}
-	return subject{tryLock: adapt(nil), lock: adapt(retrying), chaosLock: chaosLock, close: func() { _ = client.Close() }}
+	return subject{tryLock: adapt(nil), lock: adapt(retrying), close: func() { _ = client.Close() }}
 }
 
-// obtainWithRetries waits for a redislock lock. It also returns the start time of the successful attempt, from which
-// the TTL counts. A RetryStrategy would hide that time, so the whole wait would have to be deducted from the TTL.
-func obtainWithRetries(ctx context.Context, locks *redislock.Client, name string, ttl time.Duration) (*redislock.Lock, time.Time, error) {
-	for {
-		began := time.Now()
-		handle, err := locks.Obtain(ctx, name, ttl, nil)
-		if !errors.Is(err, redislock.ErrNotObtained) {
-			return handle, began, err
-		}
-		select {
-		case <-time.After(ttl / 50):
-		case <-ctx.Done():
-			return nil, began, ctx.Err()
+// openRueidislock opens rueidislock on the first node, with a majority of one key. It disables invalidation messages for
+// the client's own writes, as the rueidislock README advises.
+func openRueidislock(fleet *redlocktest.Fleet) subject {
+	const ttl = 10 * time.Second
+	locks := must(rueidislock.NewLocker(rueidislock.LockerOption{
+		ClientOption: rueidis.ClientOption{InitAddress: []string{fleet.Node(0).Addr()}},
+		KeyMajority:  1, NoLoopTracking: true, KeyValidity: ttl, ExtendInterval: ttl / 3,
+		// With a single key, this option acts as a request timeout. The default of 20 ms is too short on a busy
+		// machine.
+		TryNextAfter: 250 * time.Millisecond,
+	}))
+	adapt := func(lock func(context.Context, string) (context.Context, context.CancelFunc, error)) acquireFunc {
+		return func(ctx context.Context, name string) (unlocker, error) {
+			_, unlock, err := lock(ctx, name)
+			return func(context.Context) error { unlock(); return nil }, err
 		}
 	}
-}
-
-// rueidisOpener returns an opener for rueidislock on the first node, with a majority of one key. It disables
-// invalidation messages for the client's own writes, as the rueidislock README advises.
-func rueidisOpener(ttl time.Duration) opener {
-	return func(fleet *redlocktest.Fleet) subject {
-		locks := must(rueidislock.NewLocker(rueidislock.LockerOption{
-			ClientOption: rueidis.ClientOption{InitAddress: []string{fleet.Node(0).Addr()}},
-			KeyMajority:  1, NoLoopTracking: true, KeyValidity: ttl, ExtendInterval: ttl / 3,
-			// With a single key, this option acts as a request timeout. The default of 20 ms is too short on a busy
-			// machine.
-			TryNextAfter: 250 * time.Millisecond,
-		}))
-		adapt := func(lock func(context.Context, string) (context.Context, context.CancelFunc, error)) acquireFunc {
-			return func(ctx context.Context, name string) (unlocker, error) {
-				_, unlock, err := lock(ctx, name)
-				return func(context.Context) error { unlock(); return nil }, err
-			}
-		}
-		chaosLock := func(ctx context.Context, name string, _ time.Duration) (*chaos.Taken, error) {
-			// rueidislock releases a lock when the context of its call is cancelled, and the chaos suite cancels ctx as
-			// soon as this function returns. Therefore ctx must limit only the wait.
-			lifetime, end := context.WithCancel(context.WithoutCancel(ctx))
-			detach := context.AfterFunc(ctx, end)
-			defer detach()
-			held, unlock, err := locks.WithContext(lifetime, name)
-			if err != nil {
-				end()
-				return nil, err
-			}
-			return &chaos.Taken{Lost: held.Done(), Unlock: func(context.Context) error {
-				unlock()
-				end()
-				return nil
-			}}, nil
-		}
-		return subject{tryLock: adapt(locks.TryWithContext), lock: adapt(locks.WithContext), chaosLock: chaosLock, close: locks.Close}
-	}
+	return subject{tryLock: adapt(locks.TryWithContext), lock: adapt(locks.WithContext), close: locks.Close}
 }
 
 // singleNodeBaselineName names the baseline among singleNodeCandidates.
@@ -337,5 +265,5 @@ const singleNodeBaselineName = "redislock, one node"
 var singleNodeCandidates = []candidate{
 	{"`redlock`, one node", 1, redlockOpener()},
 	{singleNodeBaselineName, 1, openRedislock},
-	{"rueidislock, one node", 1, rueidisOpener(10 * time.Second)},
+	{"rueidislock, one node", 1, openRueidislock},
 }

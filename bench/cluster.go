@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"sync"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -16,7 +15,7 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// This file contains the suites that run on a Redis Cluster.
+// This file contains the suite that runs on a Redis Cluster.
 
 // deployment is a set of masters with a redlock client connected to them.
 type deployment struct {
@@ -112,111 +111,4 @@ func (d deployment) cpuSeconds() []float64 {
 		}
 	}
 	return seconds
-}
-
-// clusterFault is a fault of the master that serves firstVoter.
-type clusterFault struct {
-	name   string
-	inject func(cluster *redlocktest.Cluster, master *redlocktest.ClusterServer)
-}
-
-// firstVoter is the first of the three hash slots that act as nodes.
-var firstVoter = keyspace.VoterSlots(3, 0, 1)[0]
-
-var clusterFaults = []clusterFault{
-	{"none", func(*redlocktest.Cluster, *redlocktest.ClusterServer) {}},
-	{"killed", func(_ *redlocktest.Cluster, master *redlocktest.ClusterServer) { master.Kill() }},
-	{"frozen", func(_ *redlocktest.Cluster, master *redlocktest.ClusterServer) { master.Pause() }},
-	{"failed over", func(cluster *redlocktest.Cluster, master *redlocktest.ClusterServer) {
-		abortOnError(cluster.ReplicasOf(master)[0].Failover())
-	}},
-	{"resharded", func(cluster *redlocktest.Cluster, _ *redlocktest.ClusterServer) {
-		abortOnError(cluster.MoveSlot(firstVoter, cluster.Servers()[1]))
-	}},
-}
-
-// failoverSuite measures the downtime when one master fails, and whether held locks survive the failure.
-func failoverSuite(r *run) {
-	faults := slices.DeleteFunc(slices.Clone(clusterFaults), func(f clusterFault) bool { return !r.selects(f.name) })
-	measured := r.interleave("cluster faults", len(faults), func(i int) numbers { return r.measureClusterFault(faults[i]) })
-	for i, fault := range faults {
-		s := measured[i]
-		r.set(fault.name, "new names", "$median / $longest", numbers{"median": s.median("new"), "longest": s.max("new")})
-		r.set(fault.name, "one name", "$median / $longest", numbers{"median": s.median("one"), "longest": s.max("one")})
-		r.set(fault.name, "held locks lost", "${lost.0} of ${held.0}",
-			numbers{"lost": s.sum("lost"), "held": float64(len(s) * heldDuringFault)})
-	}
-	r.note("Longest interval without an acquisition in the %v after the fault, in ms (median / maximum of %d "+
-		"rounds). The cluster has three masters with one replica each, and a cluster-node-timeout of 2 s. One "+
-		"goroutine acquires uncontended locks, while %d goroutines across two Lockers contend for a single lock.",
-		r.steady, r.rounds, r.workers)
-}
-
-// heldDuringFault is how many locks are held throughout a fault.
-const heldDuringFault = 100
-
-// measureClusterFault injects one fault into a new cluster under load.
-func (r *run) measureClusterFault(fault clusterFault) numbers {
-	cluster := must(redlocktest.StartCluster(3, redlocktest.ClusterReplicas(1)))
-	defer cluster.Close()
-	var clients [2]subject
-	for i := range clients {
-		clients[i] = newRedlockSubject(must(redlock.Open([]string{cluster.URL()})))
-		defer clients[i].close()
-	}
-	var held []*redlock.Lock
-	for range heldDuringFault {
-		held = append(held, must(clients[0].locker.Lock(context.Background(), uniqueName())))
-	}
-
-	ctx, stop := context.WithCancel(context.Background())
-	var workers sync.WaitGroup
-	defer workers.Wait()
-	defer stop()
-	newNames := &grantGaps{last: time.Now()}
-	workers.Go(func() { newNames.lockUntilDone(ctx, clients[0], uniqueName) })
-	oneName := &grantGaps{last: time.Now()}
-	for i := range r.workers {
-		workers.Go(func() { oneName.lockUntilDone(ctx, clients[i%len(clients)], func() string { return "contended" }) })
-	}
-	time.Sleep(r.steady / 10)
-	fault.inject(cluster, cluster.MasterOf(firstVoter))
-	time.Sleep(r.steady)
-
-	lost := 0
-	for _, lock := range held {
-		if lock.Err() != nil {
-			lost++
-		}
-	}
-	return numbers{"new": ms(newNames.mark()), "one": ms(oneName.mark()), "lost": float64(lost)}
-}
-
-// grantGaps finds the longest time between two grants.
-type grantGaps struct {
-	mu      sync.Mutex
-	last    time.Time
-	longest time.Duration
-}
-
-// mark ends the current gap, and returns the longest so far.
-func (g *grantGaps) mark() time.Duration {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.longest = max(g.longest, time.Since(g.last))
-	g.last = time.Now()
-	return g.longest
-}
-
-// lockUntilDone acquires locks sequentially until ctx is cancelled, and holds each for a millisecond.
-func (g *grantGaps) lockUntilDone(ctx context.Context, s subject, nextName func() string) {
-	for ctx.Err() == nil {
-		unlock, err := s.lock(ctx, nextName())
-		if err != nil {
-			continue
-		}
-		g.mark()
-		time.Sleep(time.Millisecond)
-		_ = unlock(context.Background())
-	}
 }

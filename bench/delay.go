@@ -12,7 +12,7 @@ import (
 // new connections. Existing connections last until their client or server closes them.
 //
 // The redlocktest proxy is not precise enough here: its timers turn 6 ms into 6.5 to 9 ms, and add more for a busy
-// library than for an idle one. It also applies the same delay to all clients of a node.
+// library than for an idle one.
 func startDelayProxy(addr string, roundTrip time.Duration) net.Listener {
 	listener := must(net.Listen("tcp", "127.0.0.1:0"))
 	go func() {

@@ -10,14 +10,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/redis/go-redis/v9"
-
 	"github.com/quorumlock/redlock/internal/test/load"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// This file contains the suites in which nodes are slow, suspended or killed.
+// This file contains the suite in which nodes are slow, suspended or killed.
 
 // blockingRedsyncName names the candidate that waits for every node, even a suspended one. Each call then takes
 // seconds, so the suite makes only a few.
@@ -248,82 +246,4 @@ func (r *run) countKeysAfterCancellation(column string, s subject) {
 func (r *run) setRemainingKeys(after, column string, s subject) {
 	time.Sleep(time.Second)
 	r.set("keys left 1 s after "+after, column, "${keys.0}", numbers{"keys": float64(len(s.fleet.Keys("bench:*")))})
-}
-
-// strainSuite measures only this library, with suspended and with distant nodes.
-func strainSuite(r *run) {
-	for _, workers := range []int{8, 64, 256} {
-		withSubject(redlockOpener(), func(s subject) { r.measureSuspendedNode(s, workers) })
-	}
-	for _, trip := range []time.Duration{5 * time.Millisecond, 50 * time.Millisecond} {
-		withSubject(redlockOpener(), func(s subject) { r.measureDistantNodes(s, trip) }, redlocktest.Proxied())
-	}
-	r.note("The benchmark uses five nodes and default options. %s A node is suspended with SIGSTOP under load, so "+
-		"results include the initial timeouts. Network latency is added by a proxy. The ratio compares p50 Lock "+
-		"latency with p50 PING latency to the faster nodes.", r.setupNote())
-}
-
-// measureSuspendedNode suspends a node under load, and compares the throughput with the throughput just before.
-func (r *run) measureSuspendedNode(s subject, workers int) {
-	s.measureCycles(workers, r.duration/2)
-	row := "one node stopped, " + plural(workers, "goroutines")
-	all := r.interleave(row, 1, func(int) (faulty numbers) {
-		healthy := s.measureCycles(workers, r.duration)
-		idleGoroutines := runtime.NumGoroutine()
-		var peakGoroutines int
-		var heap uint64
-		sample := func() {
-			peakGoroutines = max(peakGoroutines, runtime.NumGoroutine()-idleGoroutines-workers-1)
-			heap = max(heap, readMemStats().HeapAlloc)
-		}
-		pauseTimer := time.AfterFunc(r.duration/10, s.fleet.Node(4).Pause)
-		sampleDuring(20*time.Millisecond, sample, func() { faulty = s.measureCycles(workers, r.duration) })
-		pauseTimer.Stop()
-		s.fleet.Node(4).Resume()
-		time.Sleep(1500 * time.Millisecond) // The Locker detects the recovery and sends its pending releases.
-		if faulty.get("failed") > 0 {
-			abortOnError(fmt.Errorf("%.0f lock/unlock cycles failed while one of five nodes was suspended", faulty.get("failed")))
-		}
-		faulty["ratio"] = faulty.get("rate") / healthy.get("rate")
-		faulty["goroutines"] = float64(peakGoroutines)
-		faulty["heap_mb"] = float64(heap) / (1 << 20)
-		return faulty
-	})[0]
-	n := all.medians("rate", "ratio")
-	n["goroutines"] = all.max("goroutines")
-	n["heap_mb"] = all.max("heap_mb")
-	r.set(row+": per second (of well); goroutines beside the load, heap at most", "`redlock`",
-		"${rate.0} (${ratio.2}); ${goroutines.0}, ${heap_mb.0} MB", n)
-}
-
-// measureDistantNodes measures lock latency when four nodes have the round-trip time trip and the fifth is ten times
-// slower.
-func (r *run) measureDistantNodes(s subject, trip time.Duration) {
-	for _, n := range s.fleet.Nodes() {
-		n.Delay(trip / 2)
-	}
-	s.fleet.Node(4).Delay(5 * trip)
-	ctx := context.Background()
-	near := redis.NewClient(s.fleet.Node(0).Options())
-	defer near.Close()
-	p50 := func(f func() error) float64 {
-		return quantiles(must(load.Run(1, r.duration, func(int) (time.Duration, error) {
-			began := time.Now()
-			err := f()
-			return time.Since(began), err
-		}))).get("p50")
-	}
-	row := fmt.Sprintf("nodes %v away, one %v", trip, 10*trip)
-	all := r.interleave(row, 1, func(int) numbers {
-		ping := p50(func() error { return near.Ping(ctx).Err() })
-		lock := p50(func() error {
-			unlock, err := s.tryLock(ctx, uniqueName())
-			if err == nil {
-				time.AfterFunc(r.duration, func() { _ = unlock(ctx) }) // The release happens after the measurement.
-			}
-			return err
-		})
-		return numbers{"p50": lock, "ratio": lock / ping}
-	})[0]
-	r.set(row+": p50 of Lock in ms (of a round trip)", "`redlock`", "$p50 (${ratio.2})", all.medians("p50", "ratio"))
 }

@@ -22,6 +22,8 @@ const (
 	saleWarmup = 2 * saleDeadline
 	// salePermits is the size of the semaphore.
 	salePermits = 3
+	// violationsKey is the result that counts how often there were too many holders.
+	violationsKey = "surplus"
 )
 
 // saleLoad is the duration of a request's work, and the ratio of the arrival rate to the rate that can be served.

@@ -75,7 +75,7 @@ func restartEachNodeEmpty(fleet *redlocktest.Fleet, client subject) numbers {
 	defer worker.Wait()
 	defer stop()
 	otherLocks := &grantGaps{last: time.Now()}
-	worker.Go(func() { otherLocks.lockUntilDone(ctx, client, uniqueName) })
+	worker.Go(func() { otherLocks.lockUntilDone(ctx, client) })
 
 	var slowest time.Duration
 	for _, n := range fleet.Nodes() {
@@ -106,4 +106,33 @@ func countFailures(n int, call func(ctx context.Context, i int) error) (failures
 		failures += runConcurrently(min(batch, n-first), time.Minute, func(ctx context.Context, i int) error { return call(ctx, first+i) })
 	}
 	return failures
+}
+
+// grantGaps finds the longest time between two grants.
+type grantGaps struct {
+	mu      sync.Mutex
+	last    time.Time
+	longest time.Duration
+}
+
+// mark ends the current gap, and returns the longest so far.
+func (g *grantGaps) mark() time.Duration {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.longest = max(g.longest, time.Since(g.last))
+	g.last = time.Now()
+	return g.longest
+}
+
+// lockUntilDone acquires locks sequentially until ctx is cancelled, and holds each for a millisecond.
+func (g *grantGaps) lockUntilDone(ctx context.Context, s subject) {
+	for ctx.Err() == nil {
+		unlock, err := s.lock(ctx, uniqueName())
+		if err != nil {
+			continue
+		}
+		g.mark()
+		time.Sleep(time.Millisecond)
+		_ = unlock(context.Background())
+	}
 }

@@ -86,11 +86,6 @@ func (r *run) interleave(what string, n int, measure func(i int) numbers) []seri
 	return all
 }
 
-// having returns the rounds that reported an optional key.
-func (s series) having(key string) series {
-	return slices.DeleteFunc(slices.Clone(s), func(n numbers) bool { return !n.has(key) })
-}
-
 func (s series) sorted(key string) (values []float64) {
 	for _, n := range s {
 		values = append(values, n.get(key))
@@ -175,14 +170,12 @@ func (s subject) measureCycles(workers int, d time.Duration) numbers {
 	return n
 }
 
-// measureWithServerCost is like measureCycles, and adds two costs per cycle: "servers_us" is the CPU time of all nodes,
-// and "server_us" is the time that one node spends in scripts.
+// measureWithServerCost is like measureCycles, and adds "servers_us", the CPU time of all nodes per cycle.
 func (s subject) measureWithServerCost(workers int, d time.Duration) numbers {
 	serverUsage := trackServerUsage(s.fleet)
 	n := s.measureCycles(workers, d)
 	used := serverUsage()
 	n["servers_us"] = 1e6 * used.get("cpu_s") * float64(s.fleet.Len()) / n.get("pairs")
-	n["server_us"] = used.get("scripts_us") / n.get("pairs")
 	return n
 }
 
@@ -194,10 +187,9 @@ func readMemStats() (m runtime.MemStats) {
 // infoCounters extract a node's usage from INFO. "commands" includes the commands that scripts call, whereas "scripts"
 // counts only EVAL and EVALSHA calls.
 var infoCounters = map[string]*regexp.Regexp{
-	"cpu_s":      regexp.MustCompile(`used_cpu_(?:sys|user):([\d.]+)`),
-	"commands":   regexp.MustCompile(`cmdstat_.*:calls=(\d+)`),
-	"scripts":    regexp.MustCompile(`cmdstat_eval.*:calls=(\d+)`),
-	"scripts_us": regexp.MustCompile(`cmdstat_eval.*,usec=(\d+)`),
+	"cpu_s":    regexp.MustCompile(`used_cpu_(?:sys|user):([\d.]+)`),
+	"commands": regexp.MustCompile(`cmdstat_.*:calls=(\d+)`),
+	"scripts":  regexp.MustCompile(`cmdstat_eval.*:calls=(\d+)`),
 }
 
 // trackServerUsage records the nodes' infoCounters. The returned function reports their mean increase per node, and may

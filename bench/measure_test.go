@@ -11,7 +11,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/quorumlock/redlock/internal/test/load"
 	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/redlocktest"
 
@@ -20,18 +19,18 @@ import (
 
 // Invalid arguments are rejected, explicit flags override --short, and the recorded command omits --json.
 func TestFlags(t *testing.T) {
-	for _, args := range []string{"", "nonsense", "faults --rounds 0", "faults --nonsense", "faults more", "faults --rows a", "turns --rows (",
-		"turns --rows nonsense", "throughput --rows nonsense", "page"} {
+	for _, args := range []string{"", "nonsense", "faults --rounds 0", "faults --nonsense", "faults more", "faults --rows a", "arrivals --rows (",
+		"arrivals --rows nonsense", "throughput --rows nonsense", "page"} {
 		if runCommand(strings.Fields(args)) == nil {
 			t.Errorf("%q: no error", args)
 		}
 	}
 	// Each expected value lists --rounds, --each and --locks, optionally followed by the recorded command and a period.
 	for args, flags := range map[string]string{
-		"cost --json a":           "5 2s 10000 go -C bench run . cost.",
-		"cost -json=a --short":    "1 400ms 1000 go -C bench run . cost --short.",
-		"cost --each 1s --short":  "1 1s 1000",
-		"cost --short --rounds 5": "5 400ms 1000",
+		"long --json a":           "5 2s 10000 go -C bench run . long.",
+		"long -json=a --short":    "1 400ms 1000 go -C bench run . long --short.",
+		"long --each 1s --short":  "1 1s 1000",
+		"long --short --rounds 5": "5 400ms 1000",
 	} {
 		r := must(parseArgs(strings.Fields(args)))
 		require.Contains(t, fmt.Sprintf("%d %v %d %s.", r.rounds, r.duration, r.locks, r.Command), flags)
@@ -57,7 +56,7 @@ func TestPageUpdateAndJSONOutput(t *testing.T) {
 			abortOnError(errors.New("no nodes"))
 		}
 	}
-	const rest = "\nWords.\n(`go -C bench run . fake --rounds 3`)\n(`go -C bench run . fake`)\n\n## B\n\n|  | c |\n\n(`go -C bench run . cost`)\n"
+	const rest = "\nWords.\n(`go -C bench run . fake --rounds 3`)\n(`go -C bench run . fake`)\n\n## B\n\n|  | c |\n\n(`go -C bench run . long`)\n"
 	file := filepath.Join(t.TempDir(), "page.md")
 	const whole = "|  | a | b |\n| --- | --- | --- |\n| one more | 4.00 (1.2) | – |\n| two | – | 10.0, 6 failed |\n"
 	for old, fresh := range map[string]string{
@@ -108,12 +107,10 @@ func TestContentionMeasurements(t *testing.T) {
 	defer func() { simulateWork = preciseSleep }()
 	simulateWork = time.Sleep
 	synctest.Test(t, func(t *testing.T) {
-		const capacity = 1
-
 		// Each of four waiters waits 3 ms for the other three. Twenty calls succeed within the 20 ms, and three more
 		// afterwards. No call is overtaken ("percent") or violates mutual exclusion ("twice").
-		working := fakeLock{capacity: capacity}.twoClients()
-		require.Contains(t, fmt.Sprint(runWaiters(working, 4, capacity, 20*holdTime)),
+		working := fakeLock{capacity: 1}.twoClients()
+		require.Contains(t, fmt.Sprint(runWaiters(working, 4, 20*holdTime)),
 			"acquired:23 calls:23 failed:0 max:3 p50:3 p99:3 percent:0 rate:1000 twice:0")
 
 		got := &table{}
@@ -122,20 +119,15 @@ func TestContentionMeasurements(t *testing.T) {
 			n["commands"] = 0
 			return series{n}
 		}
-		alwaysFails := fakeLock{capacity: capacity, failFromCall: 1}.twoClients()
-		got.setContentionRows("one", "broken", withoutServers(runWaiters(alwaysFails, 1, capacity, 5*holdTime)))
+		alwaysFails := fakeLock{capacity: 1, failFromCall: 1}.twoClients()
+		got.setContentionRows("one", "broken", withoutServers(runWaiters(alwaysFails, 1, 5*holdTime)))
 		require.Contains(t, got.grid(), "| 0, 5 of 5 failed |")
 
 		admitsFour := fakeLock{capacity: 4}.twoClients()
 		err := catchAbort(func() {
-			got.setContentionRows("four", "open", withoutServers(runWaiters(admitsFour, 4, capacity, 20*holdTime)))
+			got.setContentionRows("four", "open", withoutServers(runWaiters(admitsFour, 4, 20*holdTime)))
 		})
 		require.ErrorContains(t, err, "too many")
-
-		failsAfterOneHandoff := fakeLock{capacity: capacity, failFromCall: 3}.twoClients()
-		var took load.Sample
-		require.Equal(t, "failed handoffs", measureHandoffs(failsAfterOneHandoff, time.Second, &took), 1)
-		require.Equal(t, "handoff latencies", fmt.Sprint(took.Took), "[0s]")
 	})
 }
 
@@ -166,7 +158,7 @@ func TestTrackServerUsage(t *testing.T) {
 	for _, n := range fleet.Nodes() {
 		require.NoError(t, n.Client().Eval(t.Context(), `redis.call("SET", "a", 1) return redis.call("GET", "a")`, nil).Err())
 	}
-	if got := serverUsage(); got.get("scripts") != 1 || got.get("commands") != 3 || got.get("scripts_us") <= 0 {
-		t.Errorf("got %v, want 1 script, 3 commands and a positive script time", got)
+	if got := serverUsage(); got.get("scripts") != 1 || got.get("commands") != 3 {
+		t.Errorf("got %v, want 1 script and 3 commands", got)
 	}
 }

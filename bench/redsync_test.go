@@ -37,8 +37,8 @@ func testMutualExclusionWithRedsync(t *testing.T, fleet *redlocktest.Fleet) {
 	}
 	other := newRedsyncSubject(clients, redsync.WithExpiry(time.Minute), retryForever, redsync.WithRetryDelay(5*time.Millisecond))
 	defer other.close()
-	const waiterCount, capacity = 4, 1
-	n := runWaiters([]subject{own, other}, waiterCount, capacity, 100*time.Millisecond)
+	const waiterCount = 4
+	n := runWaiters([]subject{own, other}, waiterCount, 100*time.Millisecond)
 	if n.get("acquired") < waiterCount || n.get("twice")+n.get("failed") > 0 {
 		t.Errorf("got %v, want every waiter to acquire the lock without violations or failures", n)
 	}

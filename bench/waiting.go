@@ -3,9 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -16,7 +14,7 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// This file contains the suites that measure contended locks.
+// This file contains the suite that measures contended locks.
 
 const (
 	// maxLockers is the most Lockers that the waiters are spread across. Each stands for a process.
@@ -42,34 +40,6 @@ const retryNote = "redsync makes up to 32 attempts, 50 to 250 ms apart. With fas
 	"redislock polls every 5 ms, and rueidislock uses notifications. redsync's clients are configured like " +
 	"those of `redlock.Open`, with 250 ms timeouts and no client-level retries."
 
-// contendSuite compares the libraries' throughput, wait times and fairness on a single lock.
-func contendSuite(r *run) {
-	r.compareContention(r.selectCandidates(contentionCandidates), []int{2, 8, 32}, 1)
-	r.note(retryNote)
-}
-
-// waitersSuite shows whether the cost of a handoff grows with the number of waiters.
-func waitersSuite(r *run) { r.compareContention(contentionCandidates[:2], []int{2, 20, 200}, 1) }
-
-// permitsSuite measures contention on a semaphore.
-func permitsSuite(r *run) {
-	const capacity = 10
-	open := func(opts ...redlock.LockOption) opener {
-		return func(fleet *redlocktest.Fleet) subject {
-			s := redlockOpener()(fleet)
-			s.lock = func(ctx context.Context, name string) (unlocker, error) {
-				handle, err := s.locker.Semaphore(name, capacity).Acquire(ctx, opts...)
-				return handle.Unlock, err
-			}
-			return s
-		}
-	}
-	r.compareContention([]candidate{{"`Acquire`", 5, open()}, {"`Acquire`, `Fair`", 5, open(redlock.Fair())}, {"`Acquire`, one node", 1, open()}},
-		[]int{capacity, 100}, capacity)
-	r.note("The lock is a semaphore with ten permits, so a mutual exclusion violation means eleven concurrent " +
-		"holders.")
-}
-
 // measureOnNewFleet opens a candidate n times for one measurement. The fleet is new, so its counters include no other
 // traffic.
 func (r *run) measureOnNewFleet(c candidate, n int, measure func([]subject) numbers) (got numbers) {
@@ -82,15 +52,16 @@ func (r *run) measureOnNewFleet(c candidate, n int, measure func([]subject) numb
 	return got
 }
 
-// compareContention measures every candidate with each number of waiters, on a lock that allows capacity holders.
-func (r *run) compareContention(candidates []candidate, waiterCounts []int, capacity int) {
-	for _, waiters := range waiterCounts {
+// contendSuite compares the libraries' throughput, wait times and fairness on a single lock.
+func contendSuite(r *run) {
+	candidates := r.selectCandidates(contentionCandidates)
+	for _, waiters := range []int{2, 8, 32} {
 		all := r.interleave(plural(waiters, "waiters"), len(candidates), func(i int) numbers {
 			return r.measureOnNewFleet(candidates[i], min(waiters, maxLockers), func(subjects []subject) numbers {
-				runWaiters(subjects, waiters, capacity, r.duration/10) // Libraries that use notifications subscribe now.
+				runWaiters(subjects, waiters, r.duration/10) // Libraries that use notifications subscribe now.
 				time.Sleep(settleTime)
 				serverUsage := trackServerUsage(subjects[0].fleet)
-				n := runWaiters(subjects, waiters, capacity, r.duration)
+				n := runWaiters(subjects, waiters, r.duration)
 				time.Sleep(settleTime)
 				used := serverUsage()
 				n["scripts"] = used.get("scripts") / max(1, n.get("acquired"))
@@ -108,6 +79,7 @@ func (r *run) compareContention(candidates []candidate, waiterCounts []int, capa
 		"is overtaken if more than one later call acquires the lock first. Scripts (EVAL and EVALSHA) and total "+
 		"commands, including commands called by scripts, are counted per node and acquisition. %s",
 		holdTime, maxLockers, drainTimeout, r.setupNote())
+	r.note(retryNote)
 }
 
 // setContentionRows fills the rows for one number of waiters. It aborts the suite if any library violated mutual
@@ -133,7 +105,7 @@ type acquisition struct{ began, served time.Duration }
 
 // runWaiters makes each waiter repeatedly acquire the same lock and hold it for holdTime, for the duration d and at
 // least once. In the result, "percent" is the share of overtaken calls, and "twice" counts mutual exclusion violations.
-func runWaiters(subjects []subject, waiters, capacity int, d time.Duration) numbers {
+func runWaiters(subjects []subject, waiters int, d time.Duration) numbers {
 	var mu sync.Mutex
 	var waits load.Sample
 	var acquisitions []acquisition
@@ -155,7 +127,7 @@ func runWaiters(subjects []subject, waiters, capacity int, d time.Duration) numb
 			}
 			mu.Unlock()
 			if err == nil {
-				if holders.Add(1) > int64(capacity) {
+				if holders.Add(1) > 1 {
 					violations.Add(1)
 				}
 				if now < d { // After d, contention tails off.
@@ -200,73 +172,4 @@ func fractionOvertaken(acquisitions []acquisition) float64 {
 		}
 	}
 	return float64(count) / float64(max(1, len(acquisitions)))
-}
-
-// The hold time is random, so that a release does not always fall at the same point in a waiter's polling interval.
-const shortHold, longHold = 20 * time.Millisecond, 60 * time.Millisecond
-
-// handoffSuite measures the time from one client's Unlock until a waiting client has acquired the lock.
-func handoffSuite(r *run) {
-	candidates := r.selectCandidates(contentionCandidates)
-	took := make([]load.Sample, len(candidates)) // The rounds are pooled, because one has too few handoffs for a p99.
-	free := make([]load.Sample, len(candidates))
-	all := r.interleave("handoff", len(candidates), func(i int) numbers {
-		return r.measureOnNewFleet(candidates[i], 2, func(subjects []subject) numbers {
-			free[i].Took = append(free[i].Took, subjects[0].lockAfterPauses(r.duration/2).Took...)
-			return numbers{"failed": measureHandoffs(subjects, r.duration, &took[i])}
-		})
-	})
-	for i, c := range candidates {
-		n := quantiles(took[i])
-		delete(n, "max")
-		n["times"] = float64(len(took[i].Took))
-		n["failed"] = all[i].sum("failed")
-		r.set("Unlock here to Lock there, p50 / p99 in ms", c.name,
-			fmt.Sprintf("$p50 / $p99|${failed.0} of %.0f failed", n.get("times")+n.get("failed")), n)
-		r.set("a free name after such a pause, p50 in ms", c.name, "$p50", quantiles(free[i]))
-	}
-	r.note("Two Lockers with separate connections alternately hold a lock for a random time of %v to %v while the "+
-		"other waits. Results include all handoffs from %d interleaved rounds of %v each. %s",
-		shortHold, longHold, r.rounds, r.duration, retryNote)
-}
-
-// lockAfterPauses measures uncontended lock latency on a machine that has been idle, as it is before a handoff. That is
-// the cost of one request to the nodes, and thus a lower bound for a handoff.
-func (s subject) lockAfterPauses(d time.Duration) load.Sample {
-	ctx := context.Background()
-	return must(load.Run(1, d, func(int) (time.Duration, error) {
-		time.Sleep(shortHold + rand.N(longHold-shortHold))
-		began := time.Now()
-		unlock, err := s.lock(ctx, uniqueName())
-		took := time.Since(began)
-		if err == nil {
-			_ = unlock(ctx) // The name is not used again.
-		}
-		return took, err
-	}))
-}
-
-// measureHandoffs passes a lock between two subjects for the duration d, and appends the handoff latencies to took. If
-// a subject fails to acquire the lock, it returns 1 instead of aborting the suite.
-func measureHandoffs(subjects []subject, d time.Duration, took *load.Sample) (failed float64) {
-	ctx, cancel := context.WithTimeout(context.Background(), d+drainTimeout)
-	defer cancel()
-	name := uniqueName()
-	errNotAcquired := errors.New("failed to acquire the lock while waiting for a handoff")
-	lock := func(s subject) load.Lock {
-		return func(ctx context.Context) (unlocker, error) {
-			if unlock, err := s.lock(ctx, name); err == nil {
-				return unlock, nil
-			}
-			return nil, errNotAcquired
-		}
-	}
-	got, err := load.Handoff(ctx, [2]load.Lock{lock(subjects[0]), lock(subjects[1])}, d,
-		func() time.Duration { return shortHold + rand.N(longHold-shortHold) })
-	took.Took = append(took.Took, got.Took...)
-	if errors.Is(err, errNotAcquired) {
-		return 1
-	}
-	abortOnError(err)
-	return 0
 }
