@@ -71,14 +71,14 @@ const (
 	// A [Listener] may support Enter and Leave instead of Poll. If it supports none of them, waiters fall back to
 	// retrying after a delay.
 	Poll Op = protocol.OpPoll
-	// Pass releases Key and hands it off to the waiter identified by Next, or to the first waiter in the queue if Next
-	// is empty. Token is the proposed fencing token. If Slots is set, Key is a semaphore slot. The TTL of a key that is
-	// handed off never exceeds the node's MaxTTL.
+	// Pass is the handoff request. It releases Key and hands it off to the waiter identified by Next, or to the first
+	// waiter in the queue if Next is empty. Token is the proposed fencing token. If Slots is set, Key is a semaphore
+	// slot. The TTL of a key that is handed off never exceeds the node's MaxTTL.
 	//
 	// If Suffix is set, the key is handed off to the Locker of the waiter identified by Next, even if that waiter has
 	// just left the queue. The new value then consists of the first 30 bytes of the waiter's value, Suffix, and the
 	// waiter's metadata. If that Locker has no remaining waiters, a lock may be handed off to the first waiter instead.
-	Pass Op = protocol.OpPass
+	Pass Op = protocol.OpHandoff
 	// Enter adds Value to the wait queue of Key for the duration specified by Live. Token is the ticket that determines
 	// the position in the queue; if it is 0, the request is read-only. TTL is the lock TTL requested by the waiter (see
 	// [QueueEntry]).

@@ -59,7 +59,7 @@ func TestWithMetaIsLimited(t *testing.T) {
 
 // The second Meta has the characters that mark readers, sets and permits in a value.
 func TestWithMetaAddsNoRequests(t *testing.T) {
-	wasHandedOver := func(e redlock.Event) bool { return e.Handed }
+	wasHandedOff := func(e redlock.Event) bool { return e.Handed }
 	var counts []int
 	forEachValue(t, embeddedNodes(1), []string{"", "pod-7", "~*2#0|:"}, func(fleet *client, meta string) {
 		first := fleet.newClient(redlock.WithMeta(meta))
@@ -75,7 +75,7 @@ func TestWithMetaAddsNoRequests(t *testing.T) {
 			fleet.unlock(held)
 			time.Sleep(sec)
 		}
-		fleet.assertTrue(slices.ContainsFunc(second.events(), wasHandedOver), "the waiter got no handoff")
+		fleet.assertTrue(slices.ContainsFunc(second.events(), wasHandedOff), "the waiter got no handoff")
 		counts = append(counts, first.totalRequests()+second.totalRequests())
 		fleet.assertEqual("requests", counts[len(counts)-1], counts[0])
 	})

@@ -36,7 +36,7 @@ func TestDroppedLockerCloses(t *testing.T) {
 			c.assertNoError(lock.Unlock(lock.Context()))
 			c.assertNoError(errOf(locker.Inspect(ctx, "x")))
 		},
-		"handed over": func(c *client, locker *redlock.Locker) {
+		"handed off": func(c *client, locker *redlock.Locker) {
 			held := c.mustHoldAfterWaiting()
 			runAfter(sec, func() { c.unlock(held) })
 			c.assertNoError(locker.Do(context.WithValue(background, contextKey{}, locker), "x", doNothing))

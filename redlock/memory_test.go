@@ -139,13 +139,13 @@ func TestHeapShrinksAfterOutages(t *testing.T) {
 
 // A Locker that receives messages must not keep a detached lock, which refers to the values of its caller's context.
 func TestDetachedLockIsGarbage(t *testing.T) {
-	for name, isHandedOver := range map[string]bool{"taken in a round": false, "handed over": true} {
+	for name, isHandedOff := range map[string]bool{"taken in a round": false, "handed off": true} {
 		embeddedNodes(1).subtest(t, name, func(f *client) {
 			c := f.newDirectClient()
 			holder, held, waiter := c.enqueueBehindHolder()
 			waiter.cancel()
 			time.Sleep(100 * ms)
-			if isHandedOver {
+			if isHandedOff {
 				time.AfterFunc(100*ms, func() { holder.unlock(held) })
 			} else {
 				holder.unlock(held)
@@ -155,7 +155,7 @@ func TestDetachedLockIsGarbage(t *testing.T) {
 			weakRequest := weak.Make(request)
 			lock, err := c.Lock(context.WithValue(background, contextKey{}, request), "x")
 			c.assertNoError(err)
-			c.assertEqual("handed over", c.lastEvent(redlock.AcquireEnded).Handed, isHandedOver)
+			c.assertEqual("handed off", c.lastEvent(redlock.AcquireEnded).Handed, isHandedOff)
 			c.assertNoError(errOf(lock.Detach()))
 			time.Sleep(2 * sec)
 			runtime.GC()

@@ -51,7 +51,7 @@ type logEntry struct {
 }
 
 // requestTopics has the names of the requests that a scenario can show and count.
-var requestTopics = []string{"acquire", "extend", "repair", "release", "fence", "poll", "vacancies", "hand-over"}
+var requestTopics = []string{"acquire", "extend", "repair", "release", "fence", "poll", "vacancies", "handoff"}
 
 // readTopic reads one topic of a "show" action.
 func readTopic(step *scenario.Step) string {
@@ -283,7 +283,7 @@ func requestName(req node.Request) string {
 	case req.Op == node.Slots:
 		return "vacancies"
 	case req.Op == node.Pass:
-		return "hand-over"
+		return "handoff"
 	}
 	return req.Op.String()
 }

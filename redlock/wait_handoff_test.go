@@ -31,8 +31,8 @@ func TestHandoff(t *testing.T) {
 		}
 		// Each wait starts with one round, unless the lock is known to be contended.
 		rounds = a.broadcastCount(node.Acquire) + b.broadcastCount(node.Acquire) - rounds
-		passed := a.broadcastCount(node.Pass) + b.broadcastCount(node.Pass)
-		a.assertTrue(rounds <= 21 && passed >= 19, "%d rounds and %d handoffs for 20 locks", rounds, passed)
+		handoffs := a.broadcastCount(node.Pass) + b.broadcastCount(node.Pass)
+		a.assertTrue(rounds <= 21 && handoffs >= 19, "%d rounds and %d handoffs for 20 locks", rounds, handoffs)
 		a.unlockAndAssertClean(pending.mustAcquireAfterUnlock(lock))
 	})
 }

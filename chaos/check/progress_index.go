@@ -115,7 +115,7 @@ func splits(calls []*call, rejoins []interval, b bounds) []interval {
 			moves = append(moves, interval{c.Call, min(c.Call+b.enqueue, c.served)})
 		}
 		if c.gaveUp() {
-			// The key may still be passed on after the release has returned.
+			// The key may still be handed off after the release has returned.
 			moves = append(moves, interval{c.served - b.leavesQueuesWithin(c), c.served + b.round})
 		}
 		if c.demotable.from < c.demotable.to {

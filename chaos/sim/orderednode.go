@@ -133,7 +133,7 @@ func (o *orderedNode) Send(req node.Request, done func(node.Reply)) {
 		req.Token += uint64((o.skew + n.suspendedFor).Microseconds())
 	}
 	if op == node.Pass {
-		// A Pass and a Release of the same value share an ordering key, so that they stay in order.
+		// A handoff and a release of the same value share an ordering key, so that they stay in order.
 		op = node.Release
 	}
 	if now != o.sentAt {
@@ -168,7 +168,7 @@ func ownValue(req node.Request) string {
 
 // keepRequiredOrder returns the key by which a request is ordered among simultaneous requests. A release gets the key of
 // its acquire, which it must not overtake (see node.Node). A handoff gets the key of a preceding poll, which restores
-// the queue entry of a call that passes the lock on. Any other request keeps its own key.
+// the queue entry of a call that hands the lock off. Any other request keeps its own key.
 func (o *orderedNode) keepRequiredOrder(req node.Request, own uint64) uint64 {
 	switch req.Op {
 	case node.Acquire:

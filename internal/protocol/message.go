@@ -9,7 +9,7 @@ import (
 type MessageKind string
 
 const (
-	// MessageGranted reports that the key was handed over and now holds Value.
+	// MessageGranted reports that the key was handed off and now holds Value.
 	MessageGranted MessageKind = "granted"
 	// MessageFree reports to the first waiter that the key was released. Value is that waiter's
 	// value, and Next is its name in the queue.
@@ -46,7 +46,7 @@ type Message struct {
 	// semaphore slot.
 	Next string
 	// Rival is the ticket (queue sort key) of the first waiter that belongs to another Locker, or 0 if there is none.
-	// It is set only when a Pass with a Suffix hands off the key.
+	// It is set only by a Handoff with a Suffix.
 	Rival uint64
 	// FreeSlots is the number of free slots in a MessageIdle or MessageLongIdle. A lock has one slot.
 	FreeSlots int
@@ -67,8 +67,8 @@ func ParseMessage(text string) (message Message, ok bool) {
 		message.Token = parser.nextNumber()
 	}
 	message.Next = parser.nextField()
-	// The last field is optional, because older clients would reject it. It is sent only when a Pass with
-	// a Suffix hands the key over.
+	// The last field is optional, because older clients would reject it. It is sent only when a Handoff with
+	// a Suffix hands the key off.
 	if parser.rest != "" {
 		message.Rival = parser.nextNumber()
 	}

@@ -19,7 +19,7 @@ const (
 	OpVouch
 	OpEnter
 	OpLeave
-	OpPass
+	OpHandoff
 	OpAcquireAll
 	OpSlots
 	OpLeaveSlots
@@ -69,7 +69,8 @@ const (
 	OpCount = int(iota)
 )
 
-// opNames maps each operation to its name in error messages.
+// opNames maps each operation to its name in error messages. "pass" and "settle" are the public names of the handoff
+// and the catch-up.
 var opNames = [OpCount]string{
 	OpAcquire:            "acquire",
 	OpAcquireAll:         "acquire of all",
@@ -83,7 +84,7 @@ var opNames = [OpCount]string{
 	OpForce:              "force",
 	OpScan:               "scan",
 	OpPoll:               "poll",
-	OpPass:               "pass",
+	OpHandoff:            "pass",
 	OpEnter:              "enter",
 	OpLeave:              "leave",
 	OpSlots:              "look at permits",
@@ -112,7 +113,7 @@ func (o Op) String() string { return opNames[o] }
 
 // IsRelease reports whether an operation removes the holder's value from the key. Such a request
 // must be repeated until the value is certainly gone (R5).
-func IsRelease(op Op) bool { return op == OpRelease || op == OpPass || op == OpExpire }
+func IsRelease(op Op) bool { return op == OpRelease || op == OpHandoff || op == OpExpire }
 
 // IsExtension reports whether an operation prolongs held locks.
 func IsExtension(op Op) bool { return op == OpExtend || op == OpExtendMany }

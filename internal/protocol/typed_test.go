@@ -64,7 +64,7 @@ func TestTypedRequestsAndRepliesRoundTrip(t *testing.T) {
 	assertRequestRoundTrip(t, OpVouch, VouchOf)
 	assertRequestRoundTrip(t, OpEnter, EnterOf)
 	assertRequestRoundTrip(t, OpLeave, LeaveOf)
-	assertRequestRoundTrip(t, OpPass, PassOf)
+	assertRequestRoundTrip(t, OpHandoff, HandoffOf)
 	assertRequestRoundTrip(t, OpAcquireAll, AcquireAllOf)
 	assertRequestRoundTrip(t, OpSlots, SlotsOf)
 	assertRequestRoundTrip(t, OpLeaveSlots, LeaveSlotsOf)

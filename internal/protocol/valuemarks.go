@@ -18,7 +18,7 @@ func WithSlotCount(value string, slots int) string {
 func SlotCount(value string) int { return readMarkedNumber(value, slotCountMark) }
 
 // WithFairMark marks the value of a waiter for a permit, which must have its slot count, as that of a Fair call. Nodes
-// hand no permit over to such a waiter, and offer it one only near the head of the queue; see [MaxSlotsAheadOfFair].
+// hand no permit off to such a waiter, and offer it one only near the head of the queue; see [MaxSlotsAheadOfFair].
 //
 // The mark is a zero before the slot count, so that all older clients still read that number.
 func WithFairMark(value string) string { return strings.Replace(value, slotCountMark, fairMark, 1) }
@@ -30,7 +30,7 @@ func HasFairMark(value string) bool {
 }
 
 // WithSetSize adds size to the value of a waiter that needs several locks at once. size is the number of
-// slots that it needs of this name. Nodes never hand a key over to such a waiter.
+// slots that it needs of this name. Nodes never hand a key off to such a waiter.
 func WithSetSize(value string, size int) string { return addMarkedNumber(value, setSizeMark, size) }
 
 // SetSize returns the number that [WithSetSize] has put into a value, or 0 if there is none.

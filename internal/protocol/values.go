@@ -31,10 +31,10 @@ const (
 	// another value there; see barrier.lua.
 	BarrierMarker = "redlock:barrier"
 	// StemLength is the number of bytes at the start of a waiter's value that are kept when a key is
-	// handed over to that waiter; see [Stem].
+	// handed off to that waiter; see [Stem].
 	StemLength = 30
-	// SuffixLength is the length of the random text in the new value of a key that is handed over; see
-	// [Pass.Suffix].
+	// SuffixLength is the length of the random text in the new value of a key that is handed off; see
+	// [Handoff.Suffix].
 	SuffixLength = 8
 
 	slotCountMark = "#"
@@ -92,7 +92,7 @@ func IsForeign(content string) bool {
 }
 
 // Stem returns the start of a value: the Locker's ID, and enough random text to identify the waiter. When
-// a key is handed over to a waiter, its new value begins with the stem of the waiter's value.
+// a key is handed off to a waiter, its new value begins with the stem of the waiter's value.
 func Stem(value string) string { return value[:min(len(value), StemLength)] }
 
 // QueueEntry represents a waiter in a node's wait queue.
@@ -124,7 +124,7 @@ func (e QueueEntry) Value() string {
 func LockerIDOf(value string) string { return value[:min(len(value), LockerIDLength)] }
 
 // WaiterName returns the name under which a waiter stands in a queue. The name includes the TTL,
-// so that a node can hand the key over without asking the waiter.
+// so that a node can hand the key off without asking the waiter.
 func WaiterName(value string, ttl time.Duration) string {
 	return strconv.FormatInt(CeilMillis(ttl), 10) + "|" + value
 }

@@ -93,7 +93,7 @@ type call struct {
 	// at all other times.
 	resumedValue string
 
-	// replacesGrant is true while resumedValue is that of a key that was handed over to this call.
+	// replacesGrant is true while resumedValue is that of a key that was handed off to this call.
 	replacesGrant bool
 }
 

@@ -67,7 +67,7 @@ func (c *call) emitEnd(err error) {
 		}
 		lock := t.handle.Lock()
 		ended.Token = lock.Claim().Token()
-		ended.Handed = lock.Claim().HandedOver()
+		ended.Handed = lock.Claim().HandedOff()
 		c.emit(t, ended)
 		lock.Announce()
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// acceptGrant turns a grant, a key that the previous holder handed over, into the call's lock. If that fails,
+// acceptGrant turns a grant, a key that the previous holder handed off, into the call's lock. If that fails,
 // the key is given back. A non-nil refusal means that the call should keep waiting. Otherwise the error is the
 // final result of the call.
 func (c *call) acceptGrant(wakeup waitqueue.Wakeup) (*claim.Refusal, error) {
@@ -25,7 +25,7 @@ func (c *call) acceptGrant(wakeup waitqueue.Wakeup) (*claim.Refusal, error) {
 		err = c.rewriteGrantedKey(wakeup.Claim)
 	}
 	if errors.Is(err, errs.ErrLost) {
-		// The key that was handed over has expired or was deleted, so the call keeps waiting.
+		// The key that was handed off has expired or was deleted, so the call keeps waiting.
 		return &claim.Refusal{Err: err}, nil
 	}
 	if refusal := claim.AsRefusal(err); refusal != nil {
@@ -34,7 +34,7 @@ func (c *call) acceptGrant(wakeup waitqueue.Wakeup) (*claim.Refusal, error) {
 	return nil, err
 }
 
-// canKeepGrant reports whether a key that was handed over can serve as the lock without asking the nodes again.
+// canKeepGrant reports whether a key that was handed off can serve as the lock without asking the nodes again.
 // The key must match this call's options, have a fencing token, and have most of its validity left.
 func (c *call) canKeepGrant(grant *waiting.Grant) bool {
 	for _, fromNode := range grant.Nodes {
@@ -52,12 +52,12 @@ func (c *call) canKeepGrant(grant *waiting.Grant) bool {
 	return grant.UsableUnchanged && age <= min(maxAge, c.settings().MinQuarantine/2)
 }
 
-// holdGrantedKeyAsIs makes a key that was handed over the call's lock. Each recent message about the handoff
+// holdGrantedKeyAsIs makes a key that was handed off the call's lock. Each recent message about the handoff
 // counts as a yes vote, and validity counts from grant.ValidFrom. No request is sent, unless the fencing token has to
 // be written back to the nodes.
-func (c *call) holdGrantedKeyAsIs(grant *waiting.Grant, handedOver *claim.Claim) error {
-	if !c.Claims.Track(handedOver) {
-		c.Waiters.GiveBack(handedOver)
+func (c *call) holdGrantedKeyAsIs(grant *waiting.Grant, handedOff *claim.Claim) error {
+	if !c.Claims.Track(handedOff) {
+		c.Waiters.GiveBack(handedOff)
 		return errs.ErrClosed
 	}
 	votes := make([]quorum.Vote, len(grant.Nodes))
@@ -65,22 +65,22 @@ func (c *call) holdGrantedKeyAsIs(grant *waiting.Grant, handedOver *claim.Claim)
 		if fromNode.IsVote() {
 			votes[i] = quorum.Granted
 		} else {
-			// This node may have the key, or may still hand it over.
+			// This node may have the key, or may still hand it off.
 			votes[i] = quorum.Unknown
 		}
 	}
-	bid := c.newBid(handedOver.FirstRequest(), grant.ValidFrom, []*claim.Claim{handedOver})
+	bid := c.newBid(handedOff.FirstRequest(), grant.ValidFrom, []*claim.Claim{handedOff})
 	bid.SendWithKnownVotes(votes)
 	return c.holdOrRollBack(c.targets, bid)
 }
 
-// rewriteGrantedKey writes a new value into a key that was handed over, as Resume does. The lock thereby gets a
+// rewriteGrantedKey writes a new value into a key that was handed off, as Resume does. The lock thereby gets a
 // token and its full TTL. The key is never free in between, so no later waiter can take it.
-func (c *call) rewriteGrantedKey(handedOver *claim.Claim) error {
+func (c *call) rewriteGrantedKey(handedOff *claim.Claim) error {
 	c.replacesGrant = true
-	err := c.replaceValue(handedOver.Value())
+	err := c.replaceValue(handedOff.Value())
 	c.replacesGrant = false
 	// The old value is released even if the replacement succeeded, because a slow node may have set it only now.
-	c.Waiters.GiveBack(handedOver)
+	c.Waiters.GiveBack(handedOff)
 	return err
 }

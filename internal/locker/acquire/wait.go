@@ -15,7 +15,7 @@ import (
 // all.
 const maxConcurrentPermitSearches = 8
 
-// wait makes attempts until one wins, or until a holder hands the lock over. Otherwise it returns
+// wait makes attempts until one wins, or until a holder hands the lock off. Otherwise it returns
 //
 //   - the error of ctx, if that ends;
 //   - ErrWaitOver, if the Wait runs out;

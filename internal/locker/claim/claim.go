@@ -37,7 +37,7 @@ type Claim struct {
 	// isStored is true for the release of a stored value. Only the replies can tell whether its lock was still held.
 	isStored bool
 
-	// mu guards the fields below. The fields token, handedOver, inbox, release and minHold are set only once,
+	// mu guards the fields below. The fields token, handedOff, inbox, release and minHold are set only once,
 	// and may be read without the mutex afterwards.
 	mu *sync.Mutex
 
@@ -50,11 +50,11 @@ type Claim struct {
 	// becameLock is true if the acquisition has succeeded. It stays true after the lock has ended.
 	becameLock bool
 
-	// handedOver is true if the previous holder's release has passed the key to this Locker on a majority of the
+	// handedOff is true if the previous holder's release has handed the key to this Locker on a majority of the
 	// nodes, so that no acquire request was needed.
-	handedOver bool
+	handedOff bool
 
-	// replacesGrant is true if the claim's Resume replaces a value that was handed over. It is set before that is sent.
+	// replacesGrant is true if the claim's Resume replaces a value that was handed off. It is set before that is sent.
 	replacesGrant bool
 
 	// wasLong is true if a request for the value had a TTL above the MaxTTL of its time, which may have been raised since.
@@ -149,10 +149,10 @@ func (c *Claim) Shared() bool { return protocol.IsReader(c.Value()) }
 // Token returns the fencing token. It is valid once the acquisition is confirmed, and is 0 without fencing.
 func (c *Claim) Token() uint64 { return c.token }
 
-// HandedOver reports whether the previous holder has handed the key over.
-func (c *Claim) HandedOver() bool { return c.handedOver }
+// HandedOff reports whether the previous holder has handed the key off.
+func (c *Claim) HandedOff() bool { return c.handedOff }
 
-// MarkAsReplacingGrant says that the claim's Resume replaces a value that was handed over, and that nobody holds.
+// MarkAsReplacingGrant says that the claim's Resume replaces a value that was handed off, and that nobody holds.
 func (c *Claim) MarkAsReplacingGrant() { c.replacesGrant = true }
 
 // ReplacesGrant reports whether MarkAsReplacingGrant was called.
@@ -192,7 +192,7 @@ func (c *Claim) Detach() {
 		return
 	}
 	value := c.Value()
-	if !c.handedOver {
+	if !c.handedOff {
 		r.subscriptions.Unregister(value)
 		return
 	}

@@ -109,6 +109,6 @@ func TestLaterProposalsExceedAGrantedToken(t *testing.T) {
 		bid := f.sendBid(protocol.Acquire{TTL: shortTTL}.Request())
 		f.nodes[0].answer(node.Reply{Vote: quorum.Granted, Token: token})
 		require.NoError(f, bid.Confirm(f.Context(), nil))
-		require.Equal(f, "proposal", f.HandOverRequest(protocol.Release{}, claim.Successor{}).Token, token+1)
+		require.Equal(f, "proposal", f.HandoffRequest(protocol.Release{}, claim.Successor{}).Token, token+1)
 	})
 }

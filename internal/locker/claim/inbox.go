@@ -35,7 +35,7 @@ type inbox struct {
 
 // nodeReport is what one node has published about a value.
 type nodeReport struct {
-	// nextWaiter is the waiter to which the key can be handed over, or "" if there is none.
+	// nextWaiter is the waiter to which the key can be handed off, or "" if there is none.
 	nextWaiter string
 
 	// forceUnlocked is true if a ForceUnlock has deleted the key on this node.
@@ -52,11 +52,11 @@ func (in *inbox) isRevokedLocked() bool {
 	return !broadcast.IsMajority(in.reportsByNode, mayHaveKey)
 }
 
-// FromGrant makes the Claim for a key that its previous holder has handed over to this Locker. The Claim receives
+// FromGrant makes the Claim for a key that its previous holder has handed off to this Locker. The Claim receives
 // the nodes' later messages about the key. It has not been passed to Track yet.
 func (r *Registry) FromGrant(grant *waiting.Grant) *Claim {
 	c := r.New(protocol.Acquire{Key: grant.Key, Value: grant.Value, TTL: grant.TTL}.Request(), new(sync.Mutex))
-	c.handedOver = true
+	c.handedOff = true
 	c.inbox = newInbox(c)
 	for i, fromNode := range grant.Nodes {
 		c.inbox.reportsByNode[i].nextWaiter = fromNode.Next
@@ -162,7 +162,7 @@ func (in *inbox) reportForceUnlock() {
 	}
 }
 
-// detachedValue takes the place of the inbox of a lock that was handed over and then detached.
+// detachedValue takes the place of the inbox of a lock that was handed off and then detached.
 type detachedValue struct {
 	key string
 }

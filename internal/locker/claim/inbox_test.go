@@ -24,7 +24,7 @@ func (c *lossCounter) Lose(error) { c.losses++ }
 
 func (*lossCounter) SuspectRevocation() {}
 
-// claimFromTwoOfThreeHandoffs returns a claim for x that the first two of three nodes have handed over.
+// claimFromTwoOfThreeHandoffs returns a claim for x that the first two of three nodes have handed off.
 func (f *fixture) claimFromTwoOfThreeHandoffs(ttl time.Duration) *claim.Claim {
 	reported := waiting.NodeGrant{MessageReceived: true, Token: 7, Next: "first"}
 	return f.FromGrant(&waiting.Grant{Key: "x", Value: "value", TTL: ttl, Nodes: []waiting.NodeGrant{reported, reported, {}}})
@@ -34,8 +34,8 @@ func (f *fixture) publish(i int, kind node.MessageKind, key string, c *claim.Cla
 	f.nodes[i].publish(node.Message{Kind: kind, Key: key, Value: c.Value()})
 }
 
-// The claim is for the key x. If no claim consumes a message, the Locker must pass the announced lock on with a release
-// or a poll. Otherwise the lock would stay unused.
+// The claim is for the key x. If no claim consumes a message, the Locker must hand the announced lock off with a
+// release or a poll. Otherwise the lock would stay unused.
 //
 // Sent requests are listed as "node 0 | node 1 | ...", with "-" for none.
 func TestClaimConsumesOnlyMessagesAboutItsOwnKey(t *testing.T) {
@@ -71,7 +71,7 @@ func TestClaimConsumesOnlyMessagesAboutItsOwnKey(t *testing.T) {
 	}
 }
 
-func TestHandOverCountsOnTheNodesThatHaveReportedIt(t *testing.T) {
+func TestHandoffCountsOnTheNodesThatHaveReportedIt(t *testing.T) {
 	runWithNodes(t, "the third node reports late", 3, func(f *fixture) {
 		c := f.claimFromTwoOfThreeHandoffs(shortTTL)
 		require.Equal(f, "granted", fmt.Sprint(c.EverGrantedLocked()), "[true true false]")
@@ -83,7 +83,7 @@ func TestHandOverCountsOnTheNodesThatHaveReportedIt(t *testing.T) {
 
 // Only node 1 has reported the highest token in time. The message of node 2 has an unknown age, so it does not complete
 // the majority for that token (R10).
-func TestLateHandOverMessageDoesNotProveTheToken(t *testing.T) {
+func TestLateHandoffMessageDoesNotProveTheToken(t *testing.T) {
 	runWithNodes(t, "the token is written back", 3, func(f *fixture) {
 		reports := []waiting.NodeGrant{{MessageReceived: true, Token: 6}, {MessageReceived: true, Token: 7}, {}}
 		c := f.FromGrant(&waiting.Grant{Key: "x", Value: "value", TTL: shortTTL, Nodes: reports})

@@ -6,7 +6,7 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
-// Successor is the waiter to which a release passes the key.
+// Successor is the waiter to which a release hands the key.
 type Successor struct {
 	// Waiter is the waiter's name in the queues. If it is empty, each node takes the first in its queue.
 	Waiter string
@@ -15,9 +15,9 @@ type Successor struct {
 	Permits int
 }
 
-// HandOverRequest makes the request that hands a key over to a successor, in place of a plain release.
-func (r *Registry) HandOverRequest(release protocol.Release, to Successor) node.Request {
-	pass := protocol.Pass{
+// HandoffRequest makes the request that hands a key off to a successor, in place of a plain release.
+func (r *Registry) HandoffRequest(release protocol.Release, to Successor) node.Request {
+	handoff := protocol.Handoff{
 		Key:           release.Key,
 		Value:         release.Value,
 		RepeatFor:     release.RepeatFor,
@@ -26,7 +26,7 @@ func (r *Registry) HandOverRequest(release protocol.Release, to Successor) node.
 		Suffix:        NewSuffix(),
 		ProposedToken: r.tokens.Propose(),
 	}
-	return pass.Request()
+	return handoff.Request()
 }
 
 // PlainRelease returns a request that deletes the value. It is for a value that this Locker has never asked the
@@ -39,7 +39,7 @@ func (c *Claim) PlainRelease() node.Request {
 func (c *Claim) MarkReleaseAsAwaitedLocked() { c.isReleaseAwaited = true }
 
 // Release gives the value up, and deletes it on every node that may have it. If successor is not nil, the
-// nodes hand the key over instead. Release does not wait for replies, except briefly after MarkReleaseAsAwaitedLocked.
+// nodes hand the key off instead. Release does not wait for replies, except briefly after MarkReleaseAsAwaitedLocked.
 // Only the first call has any effect.
 func (c *Claim) Release(successor *Successor) {
 	c.mu.Lock()
@@ -74,11 +74,11 @@ func (c *Claim) releaseRequestLocked(successor *Successor) node.Request {
 		return expire.Request()
 	}
 	if successor != nil {
-		return c.registry.HandOverRequest(release, *successor)
+		return c.registry.HandoffRequest(release, *successor)
 	}
 	// After a failed Resume, the release puts the old value back. After a failed Downgrade it must not. A
 	// Downgrade is recognized by its values: the old one is a writer's and the new one a reader's.
-	// A value that was handed over is not put back either: nobody holds it, and a release that restores a value
+	// A value that was handed off is not put back either: nobody holds it, and a release that restores a value
 	// leaves no tombstone (R19).
 	if !c.becameLock && !c.replacesGrant && c.Shared() == protocol.IsReader(c.replacedValue()) {
 		release.RestoreValue = c.replacedValue()
@@ -184,7 +184,7 @@ func (c *Claim) relayFailedRelease() {
 		return
 	}
 	c.mu.Lock()
-	wasGranted := c.becameLock || c.handedOver
+	wasGranted := c.becameLock || c.handedOff
 	c.mu.Unlock()
 	if wasGranted {
 		c.registry.subscriptions.RelayIfStranded(c.releaseBroadcast, c.HadValue)
@@ -209,10 +209,10 @@ func (c *Claim) repeatRelease(i int) {
 	switch req.Op {
 	case protocol.OpExpire:
 		req = c.repeatedExpireLocked()
-	case protocol.OpPass:
+	case protocol.OpHandoff:
 		// The waiter may have had the key and released it already. A second handoff would give out the same value
 		// again, which nobody would release (R6).
-		req = protocol.Release{Key: c.Key(), Value: c.Value(), RepeatFor: protocol.PassOf(&req).RepeatFor}.Request()
+		req = protocol.Release{Key: c.Key(), Value: c.Value(), RepeatFor: protocol.HandoffOf(&req).RepeatFor}.Request()
 	}
 	c.mu.Unlock()
 	c.registry.group.Nodes[i].Send(req, func(node.Reply) {})

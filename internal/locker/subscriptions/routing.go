@@ -19,7 +19,7 @@ func (m *Manager) Register(value string, receiver Receiver) {
 	m.receiversByLockValue[value] = receiver
 }
 
-// Unregister stops routing the messages about a lock value. If a node later hands a key over under that value, the
+// Unregister stops routing the messages about a lock value. If a node later hands a key off under that value, the
 // Manager releases the key.
 func (m *Manager) Unregister(value string) {
 	m.mu.Lock()
@@ -51,7 +51,7 @@ func (m *Manager) dispatch(i int, message node.Message) {
 }
 
 // cleanUpAfterUnwantedMessage cleans up after a message from node i that nobody wants, because it came too late or is
-// about another key. It releases a key that was handed over, or removes the queue entry of a waiter that has left.
+// about another key. It releases a key that was handed off, or removes the queue entry of a waiter that has left.
 func (m *Manager) cleanUpAfterUnwantedMessage(i int, message node.Message) {
 	switch message.Kind {
 	case node.Granted:

@@ -6,7 +6,7 @@ import (
 )
 
 // The waiter may have died, so a lock with a long TTL is handed off for only a short time.
-func TestHandOverTTL(t *testing.T) {
+func TestHandoffTTL(t *testing.T) {
 	t.Parallel()
 	const second = time.Second
 	tests := []struct {
@@ -20,8 +20,8 @@ func TestHandOverTTL(t *testing.T) {
 		{"a MaxTTL below the short handoff", time.Hour, 2 * second, 2 * second},
 	}
 	for _, test := range tests {
-		if got := handOverTTL(&Call{TTL: test.ttl, MaxTTL: test.maxTTL}); got != test.want {
-			t.Errorf("%s: handed over for %v, want %v", test.name, got, test.want)
+		if got := handoffTTL(&Call{TTL: test.ttl, MaxTTL: test.maxTTL}); got != test.want {
+			t.Errorf("%s: handed off for %v, want %v", test.name, got, test.want)
 		}
 	}
 }

@@ -16,9 +16,9 @@ type queueEntry struct {
 	// value is the lock value under which the call waits. A key that is handed to the call gets a value derived
 	// from this one.
 	value string
-	// handOverTTL is the TTL of a key that is handed to this entry. It may be shorter than the call's TTL.
-	handOverTTL time.Duration
-	// waiterID identifies the entry in the nodes' queues. It consists of handOverTTL and the value.
+	// handoffTTL is the TTL of a key that is handed to this entry. It may be shorter than the call's TTL.
+	handoffTTL time.Duration
+	// waiterID identifies the entry in the nodes' queues. It consists of handoffTTL and the value.
 	waiterID string
 	// createdAt is when the call arrived at the Machine.
 	createdAt time.Time
@@ -65,10 +65,10 @@ type queueEntry struct {
 	isReserved bool
 	// slotsSeenFree lists different slots that a set of permits has seen free, up to the number that it needs.
 	slotsSeenFree []int
-	// removalCanWait is true if a key was handed over to the call, and no immediate poll is needed to remove the
+	// removalCanWait is true if a key was handed off to the call, and no immediate poll is needed to remove the
 	// entry from the nodes.
 	removalCanWait bool
-	// grantsByValue holds every key that was handed over to this entry, by lock value. Keys that were already used
+	// grantsByValue holds every key that was handed off to this entry, by lock value. Keys that were already used
 	// or released stay in the map.
 	grantsByValue map[string]*trackedGrant
 }
@@ -76,7 +76,7 @@ type queueEntry struct {
 // setValue sets the entry's lock value and the waiter ID that contains the value.
 func (e *queueEntry) setValue(value string) {
 	e.value = value
-	e.waiterID = protocol.WaiterName(value, e.handOverTTL)
+	e.waiterID = protocol.WaiterName(value, e.handoffTTL)
 }
 
 func (e *queueEntry) isReader() bool { return e.call.Kind == Reader }

@@ -28,7 +28,7 @@ var smallScripts = []struct{ name, actions string }{
 	{"fair", "a holds x, b1 waits x Fair hold=3ms, 10ms, c waits x Fair hold=3ms, 10ms, b2 waits x Fair hold=3ms, 8ms, a unlocks"},
 	{"readers", "a holds x, b1 waits x shared hold=3ms, 1ms, a1 waits x hold=3ms, 1ms, b2 waits x shared hold=3ms, 8ms, a unlocks"},
 	{"free permits", "a1-2 waits p/2 hold=9ms, b waits p/2 hold=3ms"},
-	{"permits handed over", "a holds p/2, b holds p/2, a1 waits p/2 hold=3ms, b1-2 waits p/2 hold=3ms, 8ms, a unlocks, b unlocks"},
+	{"permits handed off", "a holds p/2, b holds p/2, a1 waits p/2 hold=3ms, b1-2 waits p/2 hold=3ms, 8ms, a unlocks, b unlocks"},
 	{"fair permits", "a1-2 holds p/2, b1 waits p/2 Fair hold=3ms, c waits p/2 Fair hold=3ms, b2 waits p/2 Fair hold=3ms, 8ms, a1-2 unlocks"},
 	{"set of names", "a holds x, b waits x+y hold=3ms, 1ms, a1 waits y hold=3ms, 8ms, a unlocks"},
 	{"sets give way", "a holds x, b waits x+y hold=3ms, 1ms, c waits x+y hold=3ms, 30ms, a1 waits y hold=3ms, 20ms, a unlocks"},
@@ -145,7 +145,7 @@ func TestRandomWalksUnderOverload(t *testing.T) {
 func TestOfferToAnEarlierValueCausesFewPolls(t *testing.T) { checkRandomWalk(t, 11328) }
 
 // In this walk two permits are handed off concurrently, and the later call is notified first.
-func TestPermitsThatAreHandedOverTogetherMayArriveInAnyOrder(t *testing.T) { checkRandomWalk(t, 38519) }
+func TestPermitsThatAreHandedOffTogetherMayArriveInAnyOrder(t *testing.T) { checkRandomWalk(t, 38519) }
 
 // In this walk a call is demoted while a lock is handed to it. The next call of its Locker is Fair, and must leave the
 // lock to an earlier waiter of another Locker.

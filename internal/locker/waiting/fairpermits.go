@@ -10,7 +10,7 @@ import "slices"
 // poll that removes the winner's entry, so that poll starts at once.
 
 // isFairForPermit reports whether the call is Fair and wants one of several permits. The permit of a semaphore that has
-// only one is handed over as a lock is, because its handoffs cannot overlap.
+// only one is handed off as a lock is, because its handoffs cannot overlap.
 func (c *Call) isFairForPermit() bool {
 	return c.Fair && c.Kind == Single && c.Topics[0].Slots > 1
 }

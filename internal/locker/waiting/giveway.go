@@ -17,7 +17,7 @@ import (
 //
 // A set of permits, or one that waits only for readers, has no such place. It becomes a watcher, which the nodes tell
 // of releases. A watcher rejoins when enough may be free. It also rejoins after a pause, because clients that hand
-// over to each other release nothing.
+// off to each other release nothing.
 
 // declareIdle makes the sets of all Lockers give way at the agent's topic, unless they can be served. The kind is Idle
 // or LongIdle.

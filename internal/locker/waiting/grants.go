@@ -12,9 +12,9 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// Grant is a key that a majority of the nodes has handed over to this Locker.
+// Grant is a key that a majority of the nodes has handed off to this Locker.
 //
-// A holder hands its key over when it unlocks: each node replaces the holder's value with a new value
+// A holder hands its key off when it unlocks: each node replaces the holder's value with a new value
 // and sends a message to the waiter's Locker. If a majority does so, that Locker has the lock. A
 // grant is as good as a won round, because the nodes apply the same restart guard and issue tokens.
 //
@@ -26,7 +26,7 @@ import (
 //   - Validity never counts from the arrival of a message, because messages can be delayed. See
 //     [nodeclock.Estimator.ValidFrom].
 type Grant struct {
-	// Key is the key that was handed over, and Value is the value that the nodes stored in the key.
+	// Key is the key that was handed off, and Value is the value that the nodes stored in the key.
 	Key, Value string
 	// TTL is the TTL that the nodes gave the key.
 	TTL time.Duration
@@ -35,7 +35,7 @@ type Grant struct {
 	// ValidFrom is the start of the validity: on a majority of the nodes, the key lives for a TTL from
 	// then. If no such time is known, ValidFrom is zero and UsableUnchanged is false.
 	ValidFrom time.Time
-	// UsableUnchanged is true if the call can use the handed-over key as its lock right away. Otherwise the call
+	// UsableUnchanged is true if the call can use the handed-off key as its lock right away. Otherwise the call
 	// must first ask the nodes to replace the key's value. That gives the lock the call's own TTL and holder text,
 	// and a new token.
 	UsableUnchanged bool
@@ -67,15 +67,15 @@ type NodeGrant struct {
 // IsVote reports whether the node's message is among the newest messages, which determine the validity of the Grant.
 func (n NodeGrant) IsVote() bool { return n.MessageReceived && !n.isTooOld }
 
-// trackedGrant tracks a key that was handed over to this Locker, from the first report of a node until the key is
+// trackedGrant tracks a key that was handed off to this Locker, from the first report of a node until the key is
 // given to a call or released.
 type trackedGrant struct {
 	Grant
 	// addressee is the queue entry that the releasing holder handed the key to.
 	addressee *queueEntry
-	// settled is true once the key has been given to a call, released or passed on. That happens only once.
+	// settled is true once the key has been given to a call, released or handed off. That happens only once.
 	settled bool
-	// returnedAt is when the key was released or passed on because no call took it. It is zero for any other key.
+	// returnedAt is when the key was released or handed off because no call took it. It is zero for any other key.
 	returnedAt time.Time
 	// mayBeDeleted is true if a ForceUnlock may have deleted the key since the handoff. The recipient must then replace
 	// the value, which fails if the key is gone.
@@ -100,7 +100,7 @@ func (a *agent) handleGrantMessage(i int, addressee *queueEntry, msg node.Messag
 	if grant.Nodes[i].MessageReceived {
 		return true
 	}
-	handOver := nodeclock.HandOver{
+	handoff := nodeclock.Handoff{
 		Value:        msg.Value,
 		NodeMicros:   msg.At,
 		TTL:          grant.TTL,
@@ -111,7 +111,7 @@ func (a *agent) handleGrantMessage(i int, addressee *queueEntry, msg node.Messag
 		MessageReceived:         true,
 		Token:                   msg.Token,
 		Next:                    msg.Next,
-		validFrom:               a.machine.nodeClocks.ValidFrom(a.now(), a.viewsByNode[i].Clock, handOver),
+		validFrom:               a.machine.nodeClocks.ValidFrom(a.now(), a.viewsByNode[i].Clock, handoff),
 		nodeMicros:              msg.At,
 		otherLockersFirstTicket: msg.Rival,
 	}
@@ -121,7 +121,7 @@ func (a *agent) handleGrantMessage(i int, addressee *queueEntry, msg node.Messag
 	return true
 }
 
-// pollAfterStrayGrant schedules polls after a node has handed over a key that no call can use. The handoff still
+// pollAfterStrayGrant schedules polls after a node has handed off a key that no call can use. The handoff still
 // removed this Locker's first entry from the node's queue, and a poll stores the entry again.
 func (m *Machine) pollAfterStrayGrant(key string) {
 	topics := []Topic{{Key: key}}
@@ -136,7 +136,7 @@ func (m *Machine) pollAfterStrayGrant(key string) {
 	}
 	for _, topic := range topics {
 		if m.HasWaiters(topic) {
-			m.agents[topic].pollNowOrAfterHandOverBurst()
+			m.agents[topic].pollNowOrAfterHandoffBurst()
 		}
 	}
 }
@@ -159,9 +159,9 @@ func (e *queueEntry) recordForceUnlock(value string) {
 	}
 }
 
-// findOrCreatePendingGrant returns the record of a handed-over key and value, and creates the record on first use. The
+// findOrCreatePendingGrant returns the record of a handed-off key and value, and creates the record on first use. The
 // result is nil if the key was already used or released, or is not the expected key. A wrong key can come from
-// older clients, which use one queue for the names "x" and "{x}" and may hand over either.
+// older clients, which use one queue for the names "x" and "{x}" and may hand off either.
 func (a *agent) findOrCreatePendingGrant(addressee *queueEntry, handed node.Entry) *trackedGrant {
 	if grant := addressee.grantsByValue[handed.Value]; grant != nil {
 		if grant.settled || grant.Key != handed.Key {
@@ -173,7 +173,7 @@ func (a *agent) findOrCreatePendingGrant(addressee *queueEntry, handed node.Entr
 		return nil
 	}
 	grant := &trackedGrant{
-		Grant:     Grant{Key: handed.Key, Value: handed.Value, TTL: addressee.handOverTTL, Nodes: make([]NodeGrant, a.machine.cfg.Nodes)},
+		Grant:     Grant{Key: handed.Key, Value: handed.Value, TTL: addressee.handoffTTL, Nodes: make([]NodeGrant, a.machine.cfg.Nodes)},
 		addressee: addressee,
 	}
 	grant.majorityTimer.Fire = func() {
@@ -186,15 +186,15 @@ func (a *agent) findOrCreatePendingGrant(addressee *queueEntry, handed node.Entr
 	}
 	addressee.grantsByValue[handed.Value] = grant
 	a.pendingGrants = append(a.pendingGrants, grant)
-	a.confirmHandOverSoon()
+	a.confirmHandoffSoon()
 	return grant
 }
 
 // grantMajorityTimeout returns how long to wait for a majority of the nodes to confirm a handoff. The wait is
-// longer while permits are handed over in quick succession. The releasing holder then names the recipient, so the
+// longer while permits are handed off in quick succession. The releasing holder then names the recipient, so the
 // nodes rarely disagree. A short wait would give back many keys whose messages are merely delayed by the load.
 func (a *agent) grantMajorityTimeout() time.Duration {
-	if a.handOversMayOverlap() {
+	if a.handoffsMayOverlap() {
 		return min(2*a.propagationGracePeriod(), a.machine.cfg.NodeTimeout)
 	}
 	return a.propagationGracePeriod()
@@ -237,8 +237,8 @@ func (g *trackedGrant) countNewestMessages(majority int) {
 	}
 }
 
-// deliverOrReturnGrant gives a handed-over key to a waiting call. If no call should get the key, or too few nodes
-// have it, the key is released or passed on instead.
+// deliverOrReturnGrant gives a handed-off key to a waiting call. If no call should get the key, or too few nodes
+// have it, the key is released or handed off instead.
 //
 // A node whose message is missing still counts toward the majority if a poll has found the value there. Such a
 // node never counts toward UsableUnchanged. The call then asks the nodes to replace the value, which is safe
@@ -268,7 +268,7 @@ func (a *agent) deliverOrReturnGrant(grant *trackedGrant) {
 	tookPlaceOfLaterCall := a.callCount > 1 && a.hasLostItsPlace(recipient)
 	if tookPlaceOfAddressee || tookPlaceOfLaterCall {
 		// The handoff may have removed the entry of a call that still waits, and a poll restores the entry.
-		a.pollNowOrAfterHandOverBurst()
+		a.pollNowOrAfterHandoffBurst()
 	}
 }
 
@@ -330,19 +330,19 @@ func (a *agent) returnGrant(grant *trackedGrant) {
 	a.markGrantSettledAndStopTracking(grant)
 	grant.returnedAt = a.now()
 
-	// A key is not passed on while a local call tries to acquire the key. The key would come back for the
-	// next local entry, and be passed on again, without end.
+	// A key is not handed off while a local call tries to acquire the key. The key would come back for the
+	// next local entry, and be handed off again, without end.
 	slot, _ := a.topic.slotOf(grant.Key)
-	passOn := grant.messageCount() >= a.machine.majority() && !a.isAttemptingSlot(slot)
-	returned := Return{Topic: a.topic, Grant: &grant.Grant, PassOn: passOn}
-	returned.FollowsPoll = !passOn || a.topic.isLock() && grant.addressee.inLocalQueue()
-	if passOn && a.handOversMayOverlap() {
+	handOff := grant.messageCount() >= a.machine.majority() && !a.isAttemptingSlot(slot)
+	returned := Return{Topic: a.topic, Grant: &grant.Grant, HandOff: handOff}
+	returned.FollowsPoll = !handOff || a.topic.isLock() && grant.addressee.inLocalQueue()
+	if handOff && a.handoffsMayOverlap() {
 		returned.Next = a.designateSuccessor(a.otherLockersWaiters(a.viewsByNode.Newest(), slot))
 	}
 	a.emitReturn(returned)
 	if a.callCount > 0 {
 		// The handoff removed one of the agent's entries, and a poll restores the entry.
-		a.pollNowOrAfterHandOverBurst()
+		a.pollNowOrAfterHandoffBurst()
 	} else {
 		a.shutDownBy(a.now().Add(a.propagationGracePeriod()))
 	}
@@ -359,7 +359,7 @@ func (a *agent) emitReturn(unwanted Return) {
 	a.machine.pendingEffects.Returns = append(a.machine.pendingEffects.Returns, unwanted)
 }
 
-// markGrantSettledAndStopTracking marks a handed-over key as used, so that no later message can give the key to
+// markGrantSettledAndStopTracking marks a handed-off key as used, so that no later message can give the key to
 // another call.
 func (a *agent) markGrantSettledAndStopTracking(grant *trackedGrant) {
 	grant.settled = true
@@ -369,7 +369,7 @@ func (a *agent) markGrantSettledAndStopTracking(grant *trackedGrant) {
 	entry := grant.addressee
 	delete(a.chosenAsSuccessorAtByWaiterID, entry.waiterID)
 	if grant.Value == entry.value {
-		// Older clients hand over the entry's own value instead of deriving a new one. A value may be used
+		// Older clients hand off the entry's own value instead of deriving a new one. A value may be used
 		// only once (R1), so the entry continues with a new suffix.
 		a.scheduleRemovalFromNodes(entry)
 		afterSuffix := entry.value[protocol.StemLength+protocol.SuffixLength:]

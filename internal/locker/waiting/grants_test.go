@@ -38,7 +38,7 @@ func TestGrantOfAKeyOutsideTheSemaphoreServesNobody(t *testing.T) {
 		keyspace.Slot(other, 1): false,
 	} {
 		w := mustSimulate(t, "a1-2 holds p/2, b waits p/2, 10ms")
-		msg := node.Message{Kind: node.Granted, Key: key, Value: protocol.Stem(w.caller("b").Values[0]) + "handover"}
+		msg := node.Message{Kind: node.Granted, Key: key, Value: protocol.Stem(w.caller("b").Values[0]) + "suffix00"}
 		if got := w.locker("b").machine.HandleMessage(w.now, 0, msg); got != want {
 			t.Errorf("the grant of %s was consumed: %v", key, got)
 		}
@@ -48,7 +48,7 @@ func TestGrantOfAKeyOutsideTheSemaphoreServesNobody(t *testing.T) {
 func TestOnlyMessagesOfDifferentNodesAboutOneKeyMakeAMajority(t *testing.T) {
 	w := mustSimulate(t, "a holds x, b waits x, 10ms")
 	m := w.locker("b").machine
-	value := protocol.Stem(w.caller("b").Values[0]) + "handover"
+	value := protocol.Stem(w.caller("b").Values[0]) + "suffix00"
 	for _, step := range []struct {
 		name     string
 		node     int
@@ -77,7 +77,7 @@ func TestForceUnlockOfAPendingGrantRequiresARewrite(t *testing.T) {
 	for _, isForced := range []bool{false, true} {
 		w := mustSimulate(t, "a holds x, b waits x, 10ms")
 		m := w.locker("b").machine
-		value := protocol.Stem(w.caller("b").Values[0]) + "handover"
+		value := protocol.Stem(w.caller("b").Values[0]) + "suffix00"
 		granted := node.Message{Kind: node.Granted, Key: "x", Value: value, At: w.peek(0, Topic{Key: "x"}).Now}
 		m.HandleMessage(w.now, 0, granted)
 		if isForced {
@@ -100,7 +100,7 @@ func TestMessageThatIsTooOldToVoteHasNoToken(t *testing.T) {
 	for _, isOld := range []bool{false, true} {
 		w := mustSimulate(t, "a holds x, b waits x, 10ms")
 		m := w.locker("b").machine
-		value := protocol.Stem(w.caller("b").Values[0]) + "handover"
+		value := protocol.Stem(w.caller("b").Values[0]) + "suffix00"
 		for i := range nodes {
 			granted := node.Message{Kind: node.Granted, Key: "x", Value: value, Token: 7, At: w.peek(i, Topic{Key: "x"}).Now}
 			if i == 0 {

@@ -11,7 +11,7 @@ import (
 // the entry that it was handed to. So it remembers the entries of departed calls, and keeps polling, until the nodes
 // have answered. A value without an entry is left alone, since it may be that of a lock that was detached.
 
-// recordGrantsFoundByPoll records the keys that a poll found handed over to this agent on node i. The
+// recordGrantsFoundByPoll records the keys that a poll found handed off to this agent on node i. The
 // messages about those handoffs may still be in transit, or may be lost.
 func (a *agent) recordGrantsFoundByPoll(poll *Poll, i int) {
 	reply := &poll.replies[i]
@@ -43,7 +43,8 @@ func (a *agent) returnAgainIfOvertaken(grant *trackedGrant, poll *Poll) {
 	a.emitReturn(Return{Topic: a.topic, Grant: &grant.Grant, FollowsPoll: true})
 }
 
-// mayHaveUnseenGrant reports whether the last poll has failed, while a key that was handed over may still be on the nodes.
+// mayHaveUnseenGrant reports whether the last poll has failed, while a key that was handed off may still be on the
+// nodes.
 func (a *agent) mayHaveUnseenGrant() bool {
 	return a.state == agentLostQuorum && a.now().Before(a.grantsExpireBy)
 }

@@ -62,29 +62,29 @@ type Effects struct {
 	// Wakeups must be delivered to their calls. A call gets at most one Blocked wake-up in its life. After any
 	// other wake-up, it gets no more until it has reported AttemptFailed.
 	Wakeups []Wakeup
-	// Returns lists the keys that were handed over to this Locker but that no call accepts.
+	// Returns lists the keys that were handed off to this Locker but that no call accepts.
 	Returns []Return
 }
 
-// Return is a key that was handed over to this Locker but that no call accepts. It must be released on all nodes.
+// Return is a key that was handed off to this Locker but that no call accepts. It must be released on all nodes.
 type Return struct {
 	// Topic is the lock or semaphore that the granted key belongs to.
 	Topic Topic
 	// Grant holds the key and the value to release.
 	Grant *Grant
-	// PassOn is true if the key should go to another waiter instead of being deleted. That requires a majority of
+	// HandOff is true if the key should go to another waiter instead of being deleted. That requires a majority of
 	// the nodes to have the value.
-	PassOn bool
+	HandOff bool
 	// FollowsPoll is true if the polls of the same Effects must be sent first, to restore the queue entry that the
 	// handoff has removed. Otherwise a later call could take the lock from a call that still waits.
 	FollowsPoll bool
-	// Next is the waiter to hand the key to if PassOn is true, or "" for the first in each node's queue.
+	// Next is the waiter to hand the key to if HandOff is true, or "" for the first in each node's queue.
 	Next string
 	// hadEntriesByNode says for each node whether it has lately stored entries of this Locker, and so may have the key.
 	hadEntriesByNode []bool
 }
 
-// MayBeOn reports whether node i may have handed the key over.
+// MayBeOn reports whether node i may have handed the key off.
 func (r Return) MayBeOn(i int) bool { return r.hadEntriesByNode[i] }
 
 // Machine is the state of all waiting calls of one Locker. It is not safe for concurrent use. After
@@ -103,7 +103,7 @@ type Machine struct {
 	// unchanged. An entry stays in the map for a while after its call has left, because messages may arrive late.
 	entriesByValuePrefix map[string]*queueEntry
 	// nodeClocks estimates the clocks of the nodes. The estimates order the waiters, and tell how long a
-	// handed-over key is valid.
+	// handed-off key is valid.
 	nodeClocks nodeclock.Estimator
 	// lastAnsweredPollByNode has, for each node, the start of the last poll of any agent that it has answered.
 	lastAnsweredPollByNode []time.Time
@@ -197,7 +197,7 @@ func (m *Machine) Depart(now time.Time, c *Call) {
 }
 
 // HandleMessage handles a message from node i, and reports whether the Machine used it. An unused message may be
-// about a held lock. If it is not, the caller must clean up, for example by releasing a key that was handed over.
+// about a held lock. If it is not, the caller must clean up, for example by releasing a key that was handed off.
 func (m *Machine) HandleMessage(now time.Time, i int, msg node.Message) bool {
 	m.now = now
 	entry := m.entriesByValuePrefix[protocol.Stem(msg.Value)]

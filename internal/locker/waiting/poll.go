@@ -94,10 +94,10 @@ func (a *agent) pollNow() { a.pollBy(a.now()) }
 // pollWithin schedules a poll to start no later than d from now.
 func (a *agent) pollWithin(d time.Duration) { a.pollBy(a.now().Add(d)) }
 
-// pollNowOrAfterHandOverBurst requests a poll at once, unless permits are being handed over in quick succession. In
+// pollNowOrAfterHandoffBurst requests a poll at once, unless permits are being handed off in quick succession. In
 // that case the poll is delayed, so that a single poll covers the handoffs of several round trips.
-func (a *agent) pollNowOrAfterHandOverBurst() {
-	if a.handOversMayOverlap() && !a.hasUnassignedSlot {
+func (a *agent) pollNowOrAfterHandoffBurst() {
+	if a.handoffsMayOverlap() && !a.hasUnassignedSlot {
 		a.pollWithin(a.propagationGracePeriod())
 	} else {
 		a.pollNow()
@@ -255,10 +255,10 @@ func (a *agent) entriesToSend(poll *Poll) (entries []node.QueueEntry) {
 			entry.expiresEarlyAt = a.now().Add(nodeEntry.Live)
 		}
 		a.lastPollStoredAnyEntry = true
-		a.expectGrantsUntil(a.now().Add(a.machine.maxEntryLifetime() + entry.handOverTTL))
+		a.expectGrantsUntil(a.now().Add(a.machine.maxEntryLifetime() + entry.handoffTTL))
 
 		// The validity of a handoff counts from the last poll, so polls must be frequent relative to the TTL.
-		// For a lock below two node timeouts, that would flood the nodes. Its call rewrites a key that is handed over.
+		// For a lock below two node timeouts, that would flood the nodes. Its call rewrites a key that is handed off.
 		interval := max(entry.call.TTL/10, a.machine.cfg.NodeTimeout/5)
 		poll.nextPollWithin = min(poll.nextPollWithin, interval)
 	}

@@ -143,7 +143,7 @@ func assertTimeInInterval(s *scenario.Step, got time.Time) {
 // eventPhrases lists the words with which the events in the log begin.
 var eventPhrases = []string{
 	"polls", "learns that", "is blocked:", "has its turn", "is handed", "is dismissed", "acquires", "loses its round",
-	"gives up", "releases", "passes", "takes no grant", "reserves", "gives way", "rejoins", "watches",
+	"gives up", "releases", "hands off", "takes no grant", "reserves", "gives way", "rejoins", "watches",
 	"pauses",
 }
 

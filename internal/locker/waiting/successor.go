@@ -29,7 +29,7 @@ func (m *Machine) ChooseSuccessor(now time.Time, topic Topic, slot int) string {
 	if topic.Slots == 1 {
 		return "" // The handoffs of a single permit cannot overlap.
 	}
-	mayOverlap := a.handOversMayOverlap()
+	mayOverlap := a.handoffsMayOverlap()
 	a.lastPermitReleasedAt = now
 	if !mayOverlap {
 		return ""
@@ -51,9 +51,9 @@ func (m *Machine) ChooseSuccessor(now time.Time, topic Topic, slot int) string {
 	return a.designateSuccessor(waiters)
 }
 
-// handOversMayOverlap reports whether this Locker released a permit so recently that the handoff of
+// handoffsMayOverlap reports whether this Locker released a permit so recently that the handoff of
 // that permit may still be in progress.
-func (a *agent) handOversMayOverlap() bool {
+func (a *agent) handoffsMayOverlap() bool {
 	return a.now().Sub(a.lastPermitReleasedAt) < 2*a.propagationGracePeriod()
 }
 
@@ -62,10 +62,10 @@ func (a *agent) handOversMayOverlap() bool {
 // first accepts no handoff.
 //
 // Always picking the very first would be wrong. All agents act on views that are a few round trips old, so they would
-// all send their permits to the same Locker, which would soon have to pass them on. Instead one of the waiters that are
-// about to be served is drawn at random. So each Locker gets the share that it would get in exact order.
+// all send their permits to the same Locker, which would soon have to hand them off. Instead one of the waiters that
+// are about to be served is drawn at random. So each Locker gets the share that it would get in exact order.
 func (a *agent) designateSuccessor(waiters []node.QueueEntry) string {
-	if len(waiters) == 0 || !acceptsPermitByHandOver(waiters[0]) {
+	if len(waiters) == 0 || !acceptsPermitByHandoff(waiters[0]) {
 		return ""
 	}
 	candidates := a.aboutToBeServed(waiters)
@@ -74,7 +74,7 @@ func (a *agent) designateSuccessor(waiters []node.QueueEntry) string {
 	lockerID := protocol.LockerIDOf(drawn.Value())
 	isOfDrawnLocker := func(waiter node.QueueEntry) bool { return protocol.LockerIDOf(waiter.Value()) == lockerID }
 	chosen := candidates[slices.IndexFunc(candidates, isOfDrawnLocker)]
-	if !acceptsPermitByHandOver(chosen) {
+	if !acceptsPermitByHandoff(chosen) {
 		chosen = candidates[0]
 	}
 	a.chosenAsSuccessorAtByWaiterID[chosen.Waiter] = a.now()
@@ -94,9 +94,9 @@ func (a *agent) aboutToBeServed(waiters []node.QueueEntry) []node.QueueEntry {
 	return waiters[:count]
 }
 
-// acceptsPermitByHandOver reports whether the nodes hand a permit over to the waiter with this entry. Sets and Fair
+// acceptsPermitByHandoff reports whether the nodes hand a permit off to the waiter with this entry. Sets and Fair
 // calls acquire their permits themselves.
-func acceptsPermitByHandOver(entry node.QueueEntry) bool {
+func acceptsPermitByHandoff(entry node.QueueEntry) bool {
 	return !belongsToSet(entry) && !protocol.HasFairMark(entry.Value())
 }
 

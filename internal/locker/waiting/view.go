@@ -75,7 +75,7 @@ func (a *agent) handleFreeSlotMessage(i int, entry *queueEntry, msg node.Message
 		a.nextPollWakesOtherLockers = true
 		if !entry.storedOnNodes {
 			// The node may have the entry under an earlier value, and would offer the slot to that after every poll.
-			a.repeatRemovalFromNodes(protocol.WaiterName(msg.Value, entry.handOverTTL))
+			a.repeatRemovalFromNodes(protocol.WaiterName(msg.Value, entry.handoffTTL))
 		}
 		a.pollNow()
 		return

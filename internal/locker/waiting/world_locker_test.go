@@ -94,21 +94,21 @@ func (l *locker) applyEffects() {
 func (l *locker) giveBack(returned Return) {
 	g := returned.Grant
 	handed := node.Entry{Key: g.Key, Value: g.Value}
-	repeatsRelease := l.w.checker.grantOutcomes[handed] == "given back" && !returned.PassOn
+	repeatsRelease := l.w.checker.grantOutcomes[handed] == "given back" && !returned.HandOff
 	if !repeatsRelease {
 		l.w.checker.checkSettledOnce(handed, "given back")
 	}
 	req := node.Request{Op: node.Release, Key: g.Key, Value: g.Value}
-	if returned.PassOn {
+	if returned.HandOff {
 		l.observeToken(slices.Max(tokensOf(g)))
-		req = l.passTo(returned.Next, returned.Topic, req)
+		req = l.handOffTo(returned.Next, returned.Topic, req)
 	}
 	l.w.logEvent(alwaysShown, l.name, "takes no grant for %s, and %s", l.w.nameOf(g.Value), l.w.describeRelease(req))
 	l.sendRelease(req)
 }
 
-// passTo turns a release into a handoff.
-func (l *locker) passTo(waiter string, topic Topic, release node.Request) node.Request {
+// handOffTo turns a release into a handoff.
+func (l *locker) handOffTo(waiter string, topic Topic, release node.Request) node.Request {
 	release.Op = node.Pass
 	release.Next = waiter
 	release.Slots = topic.Slots

@@ -2,7 +2,7 @@
 //
 // A [waiting.Machine], which does no I/O, makes every decision about waiting. The [Driver] passes events and the time
 // to the machine, and executes its effects: it sends polls (poll.go), wakes calls, and returns grants that no call
-// needs (handover.go). The Driver has no goroutine of its own. The goroutine that delivers an event also does the
+// needs (handoff.go). The Driver has no goroutine of its own. The goroutine that delivers an event also does the
 // resulting work. Package waiting defines the terms.
 //
 // A call joins with [Driver.Arrive], receives a [Wakeup] whenever it should act, and leaves with
@@ -62,15 +62,15 @@ type Driver struct {
 	// channel sends the poll at once.
 	expeditePollByTopic map[waiting.Topic]chan struct{}
 
-	// lastHandOverAtByTopic has, for each name, the time at which this Locker last handed it over to a waiter.
-	lastHandOverAtByTopic map[waiting.Topic]time.Time
+	// lastHandoffAtByTopic has, for each name, the time at which this Locker last handed it off to a waiter.
+	lastHandoffAtByTopic map[waiting.Topic]time.Time
 }
 
 // Wakeup tells a waiting call to act.
 type Wakeup struct {
 	waiting.Wakeup
 
-	// Claim tracks the key that was handed over to the call, and is nil if there is none. The call must turn the
+	// Claim tracks the key that was handed off to the call, and is nil if there is none. The call must turn the
 	// Claim into a held lock or pass it to GiveBack.
 	Claim *claim.Claim
 }
@@ -90,11 +90,11 @@ func NewDriver(deps Dependencies) *Driver {
 		NewSuffix:   claim.NewSuffix,
 	}
 	return &Driver{
-		deps:                  deps,
-		machine:               waiting.New(config, deps.Group.Clock.Now()),
-		callsGivenKeys:        make(map[*waiting.Call]struct{}),
-		expeditePollByTopic:   make(map[waiting.Topic]chan struct{}),
-		lastHandOverAtByTopic: make(map[waiting.Topic]time.Time),
+		deps:                 deps,
+		machine:              waiting.New(config, deps.Group.Clock.Now()),
+		callsGivenKeys:       make(map[*waiting.Call]struct{}),
+		expeditePollByTopic:  make(map[waiting.Topic]chan struct{}),
+		lastHandoffAtByTopic: make(map[waiting.Topic]time.Time),
 	}
 }
 
@@ -191,7 +191,7 @@ func (d *Driver) runOnMachineAndApplyEffects(event func(now time.Time)) {
 
 	// A node may reply before its Send returns, so nothing is sent while the mutex is held.
 	//
-	// A handed-over key that no call wants is sent first if possible, because a poll would delay it.
+	// A handed-off key that no call wants is sent first if possible, because a poll would delay it.
 	for _, unwanted := range effects.Returns {
 		if !unwanted.FollowsPoll {
 			d.broadcastGrantReturn(d.requestToReturnGrant(unwanted), unwanted.MayBeOn)
@@ -207,7 +207,7 @@ func (d *Driver) runOnMachineAndApplyEffects(event func(now time.Time)) {
 	}
 }
 
-// wakeLocked wakes a call. If a key was handed over, the Claim that receives further messages about the key is
+// wakeLocked wakes a call. If a key was handed off, the Claim that receives further messages about the key is
 // made here, under the mutex. Otherwise such a message could find no receiver, and the key would be released.
 func (d *Driver) wakeLocked(fromMachine waiting.Wakeup) {
 	wakeup := Wakeup{Wakeup: fromMachine}

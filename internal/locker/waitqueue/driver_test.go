@@ -114,7 +114,7 @@ func TestKeyThatACallHasNotPickedUpIsReleased(t *testing.T) {
 				if got := f.requireRequests(node.Release)[0]; got.Key != "x" || got.Value != value {
 					f.t.Errorf("%s=%s is released", got.Key, got.Value)
 				}
-				// A node that hands the key over only now has missed that release.
+				// A node that hands the key off only now has missed that release.
 				f.publishHandoff(call, 0)
 				f.requireRequests(node.Release)
 			})
@@ -135,7 +135,7 @@ func TestCloseRemovesEntriesWithoutTheUsualDelay(t *testing.T) {
 }
 
 // Without the poll, the nodes would hand the key to a waiter behind the call.
-func TestKeyThatAWaitingCallDeclinesIsPassedOnAfterThePoll(t *testing.T) {
+func TestKeyThatAWaitingCallDeclinesIsHandedOffAfterThePoll(t *testing.T) {
 	runWithDriver(t, func(f *fixture) {
 		// A reader takes no handoff.
 		call, _ := f.arriveAndWaitUntilQueued(lockTopic, waiting.Reader)
@@ -144,7 +144,7 @@ func TestKeyThatAWaitingCallDeclinesIsPassedOnAfterThePoll(t *testing.T) {
 	})
 }
 
-func TestKeyForADepartedCallIsPassedOnWithAHigherTokenBeforeThePoll(t *testing.T) {
+func TestKeyForADepartedCallIsHandedOffWithAHigherTokenBeforeThePoll(t *testing.T) {
 	runWithDriver(t, func(f *fixture) {
 		call, _ := f.arriveAndWaitUntilQueued(lockTopic, waiting.Single)
 		// This reader takes no handoff, and causes the poll.
@@ -153,8 +153,8 @@ func TestKeyForADepartedCallIsPassedOnWithAHigherTokenBeforeThePoll(t *testing.T
 		f.advance(3 * roundTrip)
 		f.takeRequests()
 		value := f.publishHandoff(call, 0, 1)
-		if pass := f.requireRequests(node.Pass, node.Poll)[0]; pass.Value != value || pass.Token <= farToken {
-			f.t.Errorf("%s is passed on with the token %d", pass.Value, pass.Token)
+		if handoff := f.requireRequests(node.Pass, node.Poll)[0]; handoff.Value != value || handoff.Token <= farToken {
+			f.t.Errorf("%s is handed off with the token %d", handoff.Value, handoff.Token)
 		}
 	})
 }
@@ -171,7 +171,7 @@ func TestKeyFromAMinorityIsReleasedAfterThePoll(t *testing.T) {
 	})
 }
 
-// heldClaim returns the claim of a key that was handed over, on which the nodes have named the next waiter.
+// heldClaim returns the claim of a key that was handed off, on which the nodes have named the next waiter.
 func (f *fixture) heldClaim(key, next string) *claim.Claim {
 	fromNodes := []waiting.NodeGrant{{Next: next}, {Next: next}, {}}
 	return f.deps.Claims.FromGrant(&waiting.Grant{Key: key, Value: "held", TTL: ttl, Nodes: fromNodes})
@@ -214,7 +214,7 @@ func TestSuccessorOfName(t *testing.T) {
 
 func sameSuccessor(a, b *claim.Successor) bool { return a == b || a != nil && b != nil && *a == *b }
 
-func TestPermitIsHandedOverOnlyIfSomebodyMayWait(t *testing.T) {
+func TestPermitIsHandedOffOnlyIfSomebodyMayWait(t *testing.T) {
 	runWithDriver(t, func(f *fixture) {
 		family, _ := keyspace.Space{}.SemaphoreFamily("p")
 		topic := waiting.Topic{Key: family, Slots: 3}
@@ -238,15 +238,15 @@ func TestPermitIsHandedOverOnlyIfSomebodyMayWait(t *testing.T) {
 	})
 }
 
-func TestHandOversOfManyNamesAreRememberedUpToALimit(t *testing.T) {
+func TestHandoffsOfManyNamesAreRememberedUpToALimit(t *testing.T) {
 	runWithDriver(t, func(f *fixture) {
-		for n := range maxRememberedHandOvers + 1 {
+		for n := range maxRememberedHandoffs + 1 {
 			if n > 0 && !f.Contended(waiting.Topic{Key: "0"}) {
 				f.t.Fatalf("the first of %d handoffs is forgotten", n)
 			}
 			f.SuccessorOfName(f.heldClaim(strconv.Itoa(n), "w"), false)
 		}
-		if got := len(f.lastHandOverAtByTopic); got > maxRememberedHandOvers {
+		if got := len(f.lastHandoffAtByTopic); got > maxRememberedHandoffs {
 			f.t.Errorf("%d handoffs are remembered", got)
 		}
 	})

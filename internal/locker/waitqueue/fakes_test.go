@@ -182,7 +182,7 @@ func (f *fixture) arriveAndWaitUntilQueued(topic waiting.Topic, kind waiting.Kin
 
 // publishHandoff makes the given nodes hand x off to a call, with farToken. It returns the key's new value.
 func (f *fixture) publishHandoff(call *waiting.Call, nodes ...int) string {
-	value := protocol.Stem(call.Values[0]) + "handover"
+	value := protocol.Stem(call.Values[0]) + "suffix00"
 	for _, i := range nodes {
 		f.nodes[i].publish(node.Message{Kind: node.Granted, Key: "x", Value: value, Token: farToken, At: nowMicros()})
 	}

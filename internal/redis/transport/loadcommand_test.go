@@ -49,7 +49,7 @@ func TestResumesOfABatchShareOneScript(t *testing.T) {
 // earlier request of the batch that uses the same script.
 func TestReleaseAfterForbiddenReleaseNeedsNoRetry(t *testing.T) {
 	t.Parallel()
-	for _, release := range []string{"pass %s mine", "expire %s mine ttl=1s"} {
+	for _, release := range []string{"handoff %s mine", "expire %s mine ttl=1s"} {
 		f := newRealFixture(t)
 		f.run("ACL SETUSER locks on >secret ~lock:* ~redlock:* &* +@all")
 		f = f.newNode("user=locks password=secret")

@@ -33,7 +33,7 @@ var (
 
 	// opNames is indexed by protocol.Op.
 	opNames = strings.Fields("acquire extend release resume fence inspect force mark settle survey vouch " +
-		"enter leave pass acquireall slots leaveslots echo setmaxttl expire scan poll watch admit readpolicy readcount readlong copy " +
+		"enter leave handoff acquireall slots leaveslots echo setmaxttl expire scan poll watch admit readpolicy readcount readlong copy " +
 		"extendmany readreplication tombstone relay copyplaceholder checkwrite")
 )
 

@@ -176,8 +176,8 @@ func TestCluster(t *testing.T) {
 	f.run("poll {x}:permit A slots=120 keep=A-1#120@1 -> granted free=0..109,111..119")
 	f.run("poll foo A keep=A-1@1 -> granted free=0")
 	f.run("acquire foo mine standing=try -> granted") // Waiters do not subscribe on a cluster.
-	f.run("pass foo mine suffix=x -> granted")
-	f.run("pass {x}:permit:110 mine slots=120 suffix=x -> granted")
+	f.run("handoff foo mine suffix=x -> granted")
+	f.run("handoff {x}:permit:110 mine slots=120 suffix=x -> granted")
 	f.run("poll foo A -> granted free=0")
 	f.run("poll {x}:permit A slots=120 -> granted free=0..119")
 	client.Del(t.Context(), "redlock:queue:{x}:permit:free", "redlock:queue:{x}:permit:@AAAAAAAAAAA#120")

@@ -105,7 +105,7 @@ func TestSubscriptionThatIsNotConfirmedEnds(t *testing.T) {
 		})
 	}
 	// A master forwards messages to its replicas, so the echo may arrive although the master counts no subscriber. Such
-	// a master would not hand over any lock.
+	// a master would not hand off any lock.
 	runWithFakes(t, "peer", func(f *fakeFixture) {
 		f.master.delayReplies("echo", nodeTimeout/2)
 		f.master.stubReplies("echo", resultRefused)

@@ -131,18 +131,18 @@ func (c *argumentCodec) queueEntries(entries *[]protocol.QueueEntry) {
 	}
 }
 
-func passArguments(c *argumentCodec, req *protocol.Request) {
-	pass := protocol.PassOf(req)
-	c.preparedValue(&pass.Value)
-	c.stringArgument(&pass.Successor)
+func handoffArguments(c *argumentCodec, req *protocol.Request) {
+	handoff := protocol.HandoffOf(req)
+	c.preparedValue(&handoff.Value)
+	c.stringArgument(&handoff.Successor)
 	c.restartGuardArguments()
 	c.tokenCounterArgumentIfFencing()
-	c.preparedToken(&pass.ProposedToken)
+	c.preparedToken(&handoff.ProposedToken)
 	c.evictionStateArgument()
-	c.stringArgument(&pass.Suffix)
-	c.intArgument(&pass.SlotCount)
+	c.stringArgument(&handoff.Suffix)
+	c.intArgument(&handoff.SlotCount)
 	if c.decoding {
-		*req = pass.Request()
+		*req = handoff.Request()
 	}
 }
 

@@ -35,7 +35,7 @@ var fullRequests = []struct {
 	{protocol.Fence{Key: "k", Value: "v", Token: 7}, sentSettings{layout: true, lag: true}},
 	{protocol.Poll{Key: "k", LockerID: "id", SlotCount: 200, FirstSlot: 3, WakeOthers: true, Announce: protocol.MessageIdle}, allButLag},
 	{protocol.Poll{Key: "k", LockerID: "id", WakeOthers: true, Overload: protocol.OverloadNotice(1)}, allButLag},
-	{protocol.Pass{Key: "k", Value: "v", Successor: "1|w", ProposedToken: 7, Suffix: "s", SlotCount: 3}, allButLag},
+	{protocol.Handoff{Key: "k", Value: "v", Successor: "1|w", ProposedToken: 7, Suffix: "s", SlotCount: 3}, allButLag},
 	{protocol.Slots{Family: "k", Value: "v", TTL: second, Ticket: 7, EntryLifetime: minute, SlotCount: 200, FirstSlot: 3}, sentSettings{}},
 	{protocol.Mark{}, sentSettings{layout: true, eviction: true}},
 	{protocol.Settle{

@@ -27,7 +27,7 @@ func TestFastGuardKeepsTheQuarantineOfAMasterWhoseReplicasFollow(t *testing.T) {
 }
 
 // The token floor may equal a token that was issued before the node lost its data, so a new token must exceed it (R10).
-func TestAPermitIsHandedOverWithATokenAboveTheFloor(t *testing.T) {
+func TestAPermitIsHandedOffWithATokenAboveTheFloor(t *testing.T) {
 	t.Parallel()
 	f := newQueueFixture(t)
 	req := f.permitHandoff(lastPermit, permitCount, holderValue, permitWaiter)

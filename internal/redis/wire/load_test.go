@@ -33,16 +33,16 @@ func TestLoadCommandsChangeNothing(t *testing.T) {
 // A load command prevents NOSCRIPT retries only if it loads the same script variant that the requests use.
 func TestLoadCommandHasTheScriptOfItsRequests(t *testing.T) {
 	t.Parallel()
-	pass := new(protocol.Pass{Key: "shop:k", Value: "v"}.Request())
+	handoff := new(protocol.Handoff{Key: "shop:k", Value: "v"}.Request())
 	var encoder wire.Encoder
 	encoder.Configure(protocol.Rules{Namespace: "shop:"}, time.Minute, wire.NoEviction)
-	load := encoder.EncodeLoad(pass.Op)
-	command := encoder.Encode([]*protocol.Request{pass}, true, wire.NoReceipt)
+	load := encoder.EncodeLoad(handoff.Op)
+	command := encoder.Encode([]*protocol.Request{handoff}, true, wire.NoReceipt)
 	require.Equal(t, "same script", load[1] == command[1], true)
 
 	op, isLoad := wire.ParseLoad(load)
 	require.Equal(t, "the load command is recognised", isLoad, true)
-	require.Equal(t, "operation", op, pass.Op)
+	require.Equal(t, "operation", op, handoff.Op)
 	_, isLoad = wire.ParseLoad(command)
 	require.Equal(t, "the request is a load command", isLoad, false)
 }

@@ -110,10 +110,10 @@ var operations = [protocol.OpCount]operation{
 		arguments:   pollArguments,
 		parseResult: parsePoll,
 	},
-	protocol.OpPass: {
-		script:              newScript(beforeFastPathLua, passFastPathsLua, afterFastPathLua, unlistLua, include("handoff")),
+	protocol.OpHandoff: {
+		script:              newScript(beforeFastPathLua, handoffFastPathsLua, afterFastPathLua, unlistLua, include("handoff")),
 		keys:                []keyKind{lockKeys, queueKey, guardKeys},
-		arguments:           passArguments,
+		arguments:           handoffArguments,
 		parseResult:         parseYesOrNo,
 		nonIdempotentResult: resultYes,
 	},

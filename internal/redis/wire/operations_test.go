@@ -30,8 +30,8 @@ func TestParseCommand(t *testing.T) {
 		{protocol.Request{Op: protocol.OpFence, Key: "k", Value: "v", Token: 7}, "v"},
 		{protocol.Request{Op: protocol.OpEnter, Key: "k", Value: "v", TTL: time.Second, Token: 7, Live: time.Minute}, "v"},
 		{protocol.Request{Op: protocol.OpLeave, Key: "k", Value: "v", TTL: time.Second, Held: true}, "v"},
-		{protocol.Request{Op: protocol.OpPass, Key: "k", Value: "v", Next: protocol.WaiterName("w", time.Second), Token: 7}, "v"},
-		{protocol.Request{Op: protocol.OpPass, Key: keyspace.Slot(family, 1), Value: "v", Token: 7, Suffix: "s", Slots: 3}, "v"},
+		{protocol.Request{Op: protocol.OpHandoff, Key: "k", Value: "v", Next: protocol.WaiterName("w", time.Second), Token: 7}, "v"},
+		{protocol.Request{Op: protocol.OpHandoff, Key: keyspace.Slot(family, 1), Value: "v", Token: 7, Suffix: "s", Slots: 3}, "v"},
 		{protocol.Request{Op: protocol.OpPoll, Key: "k", Value: "v"}, "v"},
 		{protocol.Request{Op: protocol.OpPoll, Key: family, Slots: 3, Value: "v", Wake: true, QueueEntries: []protocol.QueueEntry{
 			{Waiter: "1|w", Ticket: 7, Live: time.Second}, {Waiter: "2|x", Ticket: 8},
@@ -79,7 +79,7 @@ func requireRoundTrip(t *testing.T, rules protocol.Rules, requests []protocol.Re
 	command := encode(rules, requests, bySource)
 	c, ok := ParseCommand(command)
 	require.Equal(t, op.String(), fmt.Sprint(ok, c.Op, c.Requests), fmt.Sprint(true, op, requests))
-	if slices.Contains([]protocol.Op{protocol.OpAcquire, protocol.OpAcquireAll, protocol.OpExtend, protocol.OpResume, protocol.OpPass, protocol.OpPoll, protocol.OpCheckWrite}, op) {
+	if slices.Contains([]protocol.Op{protocol.OpAcquire, protocol.OpAcquireAll, protocol.OpExtend, protocol.OpResume, protocol.OpHandoff, protocol.OpPoll, protocol.OpCheckWrite}, op) {
 		require.Equal(t, op.String()+": rules", c.Rules, rules)
 	}
 	var words []string
@@ -98,7 +98,7 @@ func TestReplies(t *testing.T) {
 	list := func(parts ...any) any { return parts }
 	const no, one, two, three = int64(0), int64(1), int64(2), int64(3)
 	grants := []protocol.Op{protocol.OpAcquire, protocol.OpAcquireAll, protocol.OpResume}
-	yesOrNo := slices.Concat(grants, []protocol.Op{protocol.OpRelease, protocol.OpFence, protocol.OpForce, protocol.OpLeave, protocol.OpLeaveSlots, protocol.OpEcho, protocol.OpRelay, protocol.OpPass, protocol.OpExpire, protocol.OpSettle, protocol.OpVouch, protocol.OpSetMaxTTL, protocol.OpCheckWrite})
+	yesOrNo := slices.Concat(grants, []protocol.Op{protocol.OpRelease, protocol.OpFence, protocol.OpForce, protocol.OpLeave, protocol.OpLeaveSlots, protocol.OpEcho, protocol.OpRelay, protocol.OpHandoff, protocol.OpExpire, protocol.OpSettle, protocol.OpVouch, protocol.OpSetMaxTTL, protocol.OpCheckWrite})
 	every := slices.Concat(yesOrNo, []protocol.Op{protocol.OpWatch, protocol.OpExtend, protocol.OpInspect, protocol.OpMark, protocol.OpSurvey, protocol.OpEnter, protocol.OpSlots, protocol.OpScan, protocol.OpPoll})
 	for _, c := range []struct {
 		result     any

@@ -12,7 +12,7 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-// The semaphore has ten permits. Locker A holds the last, and hands it over to Locker B.
+// The semaphore has ten permits. Locker A holds the last, and hands it off to Locker B.
 const lastPermit = "{s}:permit:9"
 
 // permitCount is the size of the semaphore that lastPermit belongs to.
@@ -86,8 +86,8 @@ func permitQueueStates() map[string][]string {
 }
 
 func (f queueFixture) permitHandoff(key string, slots int, value, successor string) *protocol.Request {
-	pass := protocol.Pass{Key: key, Value: value, Successor: successor, Suffix: "suffix00", ProposedToken: f.proposedToken(), SlotCount: slots}
-	return new(pass.Request())
+	handoff := protocol.Handoff{Key: key, Value: value, Successor: successor, Suffix: "suffix00", ProposedToken: f.proposedToken(), SlotCount: slots}
+	return new(handoff.Request())
 }
 
 // The fast path for a permit handoff is only an optimisation, so the script must have the same effects without it.
@@ -109,7 +109,7 @@ func TestFastPathOfPermits(t *testing.T) {
 	f.requireSameWithoutFastPath(req, usualRules, wire.HasEvicted, usual)
 	f.requireSameWithoutFastPath(req, protocol.Rules{N: 1}, wire.NoEviction, usual)
 	f.requireSameWithoutFastPath(f.permitHandoff("{s}:permit:10", permitCount, holderValue, permitWaiter), usualRules, wire.NoEviction, usual)
-	withoutSuffix := protocol.Pass{Key: lastPermit, Value: holderValue, Successor: permitWaiter, ProposedToken: f.proposedToken(), SlotCount: 10}
+	withoutSuffix := protocol.Handoff{Key: lastPermit, Value: holderValue, Successor: permitWaiter, ProposedToken: f.proposedToken(), SlotCount: 10}
 	f.requireSameWithoutFastPath(new(withoutSuffix.Request()), usualRules, wire.NoEviction, usual)
 
 	// The limit on unconfirmed permits does not apply when a Locker hands a permit to itself, or when the semaphore has
@@ -145,8 +145,8 @@ func TestFastPathOfPermitsServesTheUsualCase(t *testing.T) {
 func TestFastPathOfPermitsCapsTheToken(t *testing.T) {
 	t.Parallel()
 	f := newQueueFixture(t)
-	pass := protocol.Pass{Key: lastPermit, Value: holderValue, Successor: permitWaiter, Suffix: "suffix00", ProposedToken: 2 * f.proposedToken(), SlotCount: 10}
-	req := new(pass.Request())
+	handoff := protocol.Handoff{Key: lastPermit, Value: holderValue, Successor: permitWaiter, Suffix: "suffix00", ProposedToken: 2 * f.proposedToken(), SlotCount: 10}
+	req := new(handoff.Request())
 	f.runAndDescribe(usualPermitQueue, req, f.encodeWithScript(req, usualRules, wire.NoEviction, onlyFastPath))
 	counter := f.client.ZScore(t.Context(), keyspace.Counters, keyspace.CounterMember(lastPermit)).Val()
 	require.Equal(t, "counter", f.describeNumber(int64(counter)), "at the cap")

@@ -101,8 +101,8 @@ var (
 	// beforeFastPathLua defines the Lua functions that the fast paths of a poll and of a handoff call.
 	beforeFastPathLua = join(doubtLua, askReplicasLua, include("publish", "fast-path-helpers"))
 
-	// passFastPathsLua has the fast paths of a handoff. beforeFastPathLua must come before it.
-	passFastPathsLua = include("raise-counter", "handoff-fast", "unconfirmed-permits", "handed-off-permits", "handoff-permit-fast")
+	// handoffFastPathsLua has the fast paths of a handoff. beforeFastPathLua must come before it.
+	handoffFastPathsLua = include("raise-counter", "handoff-fast", "unconfirmed-permits", "handed-off-permits", "handoff-permit-fast")
 
 	// afterFastPathLua defines guard, and what else of queueLua beforeFastPathLua lacks.
 	afterFastPathLua = join(lazyVoteAfterDoubtLua, include("guard", "readers", "queue-key", "derived-keys", "queue"))

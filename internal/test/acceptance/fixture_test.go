@@ -12,7 +12,7 @@
 //     then votes again.
 //   - A long lock has a TTL above the MaxTTL of the fleet, so a quarantine alone does not protect it.
 //   - A voter is a hash slot of a Redis Cluster that acts as a node.
-//   - In a handoff, a release passes the lock directly to the next waiter.
+//   - In a handoff, a release gives the lock directly to the next waiter.
 package acceptance_test
 
 import (

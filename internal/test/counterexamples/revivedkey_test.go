@@ -47,8 +47,8 @@ func TestRestartWithClockSetBackRepeatsAToken(t *testing.T) {
 			time.Sleep(250 * time.Millisecond)
 
 			// Only node 0 executes the handoff. Its message is lost, and the waiter cannot poll it.
-			mustDeliverHandoff1 := delayNext(t, fleet.Node(1), protocol.OpPass)
-			mustDeliverHandoff2 := delayNext(t, fleet.Node(2), protocol.OpPass)
+			mustDeliverHandoff1 := delayNext(t, fleet.Node(1), protocol.OpHandoff)
+			mustDeliverHandoff2 := delayNext(t, fleet.Node(2), protocol.OpHandoff)
 			loseMessages.Store(true)
 			start := time.Now()
 			go held.Unlock(t.Context())

@@ -164,7 +164,7 @@ func (s *Server) Answer(rules *node.Rules, req *node.Request) any {
 	case node.Leave:
 		return s.leave(protocol.LeaveOf(req))
 	case node.Pass:
-		return s.pass(rules, protocol.PassOf(req))
+		return s.handoff(rules, protocol.HandoffOf(req))
 	case node.Poll:
 		return s.poll(rules, protocol.PollOf(req))
 	case node.Slots:

@@ -89,7 +89,7 @@ type poll struct {
 }
 
 // In each case the queue entry is created at 0 s, and the message about the handoff arrives at 300 ms.
-func TestValidityNeverStartsAfterTheHandOver(t *testing.T) {
+func TestValidityNeverStartsAfterTheHandoff(t *testing.T) {
 	const us = time.Microsecond
 	onTime := poll{100 * ms, 100 * ms, "old"}
 	tests := []struct {
@@ -119,8 +119,8 @@ func TestValidityNeverStartsAfterTheHandOver(t *testing.T) {
 		for _, p := range test.polls {
 			sample = e.NextSample(local(p.at), sample, local(p.at), &node.Reply{Now: micros(p.nodeTime), Holder: p.holder})
 		}
-		handOver := HandOver{Value: "new", NodeMicros: micros(test.handedAt), TTL: time.Second, IsPermit: test.isPermit, EntryCreated: local(0)}
-		if got := e.ValidFrom(local(300*ms), sample, handOver); !got.Equal(test.want) {
+		handoff := Handoff{Value: "new", NodeMicros: micros(test.handedAt), TTL: time.Second, IsPermit: test.isPermit, EntryCreated: local(0)}
+		if got := e.ValidFrom(local(300*ms), sample, handoff); !got.Equal(test.want) {
 			t.Errorf("%s: valid from %v, want %v", test.name, got, test.want)
 		}
 	}
@@ -146,8 +146,8 @@ func TestValidityAllowsForAStepThatRepliesCannotShow(t *testing.T) {
 		for _, p := range test.polls {
 			sample = e.NextSample(local(p.repliedAt), sample, local(p.start), &node.Reply{Now: micros(p.nodeTime)})
 		}
-		handOver := HandOver{Value: "new", NodeMicros: sample.NodeMicros + 1, TTL: time.Second, EntryCreated: local(0)}
-		if got := e.ValidFrom(sample.repliedAt, sample, handOver); !got.Equal(local(test.want)) {
+		handoff := Handoff{Value: "new", NodeMicros: sample.NodeMicros + 1, TTL: time.Second, EntryCreated: local(0)}
+		if got := e.ValidFrom(sample.repliedAt, sample, handoff); !got.Equal(local(test.want)) {
 			t.Errorf("%s: valid from %v, want %v", name, got, local(test.want))
 		}
 	}

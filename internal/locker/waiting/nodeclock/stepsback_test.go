@@ -96,9 +96,9 @@ func TestGrantNeverOutlivesItsKeyWhenClockStepsBack(t *testing.T) {
 		for at := handedAt + upTo(random, 2*ttl) - ttl/2; at < now; at += upTo(random, ttl) {
 			clock = append(clock, stepBack{at: at, by: upTo(random, 5*ttl/4)})
 		}
-		handOver := HandOver{NodeMicros: clock.read(handedAt), TTL: ttl, IsPermit: true, EntryCreated: local(createdAt)}
+		handoff := Handoff{NodeMicros: clock.read(handedAt), TTL: ttl, IsPermit: true, EntryCreated: local(createdAt)}
 		sample := sampleAfterRandomPolls(random, e, clock, now)
-		validFrom := e.ValidFrom(local(now), sample, handOver).Sub(local(0))
+		validFrom := e.ValidFrom(local(now), sample, handoff).Sub(local(0))
 		if now-validFrom > maxGrantAge {
 			continue
 		}

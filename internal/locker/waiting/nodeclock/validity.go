@@ -7,7 +7,7 @@ import (
 )
 
 // Sample pairs the time in a node's latest reply to a poll with the local time of that poll. A lock's validity
-// normally counts from the request that acquired it. A key that is handed over has no such request, so its
+// normally counts from the request that acquired it. A key that is handed off has no such request, so its
 // validity is computed from a Sample. The zero Sample means that the node has not replied yet.
 type Sample struct {
 	// PollStart is the local time before the poll was sent.
@@ -67,8 +67,8 @@ func (s Sample) nodeTimeUntil(nodeMicros uint64) time.Duration {
 	return time.Duration(int64(nodeMicros-s.NodeMicros)) * time.Microsecond
 }
 
-// HandOver describes one node's message that it has handed a key to a waiter.
-type HandOver struct {
+// Handoff describes one node's message that it has handed a key to a waiter.
+type Handoff struct {
 	// Value is the value that the node stored in the key.
 	Value string
 	// NodeMicros is the node's time at the handoff, in µs.
@@ -82,7 +82,7 @@ type HandOver struct {
 	EntryCreated time.Time
 }
 
-// ValidFrom returns a local time from which a key that was handed over lives for at least a TTL on
+// ValidFrom returns a local time from which a key that was handed off lives for at least a TTL on
 // the node that the sample belongs to. ValidFrom returns the zero time if the key may be gone already.
 // The result must not be relied on if it is more than a quarter of the TTL ago.
 //
@@ -92,21 +92,21 @@ type HandOver struct {
 // lives for a TTL from the start of the poll. A key that was set earlier has already used up the
 // difference. If the node's clock may have been set in the meantime, only the creation time of the
 // queue entry can be relied on.
-func (e *Estimator) ValidFrom(now time.Time, sample Sample, handOver HandOver) time.Time {
-	afterPoll := sample.nodeTimeUntil(handOver.NodeMicros)
-	if !handOver.IsPermit && sample.NodeMicros > 0 && afterPoll < 0 && sample.holder != handOver.Value {
+func (e *Estimator) ValidFrom(now time.Time, sample Sample, handoff Handoff) time.Time {
+	afterPoll := sample.nodeTimeUntil(handoff.NodeMicros)
+	if !handoff.IsPermit && sample.NodeMicros > 0 && afterPoll < 0 && sample.holder != handoff.Value {
 		return time.Time{} // A poll after the handoff found another value in the key.
 	}
 	// A step back prolongs a key that lives, but makes one that has expired look new. No call keeps a key that is older than a
 	// quarter of its TTL, so a step below half is harmless. A slow reply can hide a larger one, and so can a late first reply.
-	beforeFirstReply := sample.firstRepliedAt.Sub(handOver.EntryCreated)
-	mayHideLargeStep := max(sample.unprovenSetBack, beforeFirstReply) >= handOver.TTL/2
+	beforeFirstReply := sample.firstRepliedAt.Sub(handoff.EntryCreated)
+	mayHideLargeStep := max(sample.unprovenSetBack, beforeFirstReply) >= handoff.TTL/2
 	sincePoll := now.Sub(sample.PollStart)
 	wasSetForward := afterPoll > sincePoll+e.Tolerance(sincePoll)
-	mayBeSetBack := mayHideLargeStep || !sample.clockLastSetBackAt.Before(handOver.EntryCreated)
+	mayBeSetBack := mayHideLargeStep || !sample.clockLastSetBackAt.Before(handoff.EntryCreated)
 	validFrom := sample.PollStart.Add(min(afterPoll, 0))
-	if sample.NodeMicros == 0 || wasSetForward || mayBeSetBack || validFrom.Before(handOver.EntryCreated) {
-		return handOver.EntryCreated
+	if sample.NodeMicros == 0 || wasSetForward || mayBeSetBack || validFrom.Before(handoff.EntryCreated) {
+		return handoff.EntryCreated
 	}
 	return validFrom
 }

@@ -5,7 +5,7 @@
 // (poll.go), so the layers above need only one implementation of waiting.
 //
 // The node may also ignore the request fields that were introduced with Poll, and the Held field of a Leave. This
-// restricts handoffs: see [canHandOver] and [AnyLacksPoll].
+// restricts handoffs: see [canHandOff] and [AnyLacksPoll].
 package polladapter
 
 import (
@@ -43,7 +43,7 @@ func Wrap(n node.Node) node.Node {
 	return &adapter{Listener: listener}
 }
 
-// AnyLacksPoll reports whether one of the nodes is served by the adapter. A key that was handed over must then get a
+// AnyLacksPoll reports whether one of the nodes is served by the adapter. A key that was handed off must then get a
 // new value before it counts as a lock, for two reasons:
 //
 //   - The key holds the value of the waiter's queue entry. A node that ignores Held deletes the key when that entry is
@@ -74,9 +74,9 @@ func (a *adapter) Send(req node.Request, done func(node.Reply)) {
 		a.emulatePoll(protocol.PollOf(&req), req.Decided, done)
 	case req.Op == node.Poll && !a.hasPoll.Load():
 		a.tryPoll(req, done)
-	case req.Op == node.Pass && lacksPoll && !canHandOver(protocol.PassOf(&req)):
-		pass := protocol.PassOf(&req)
-		release := protocol.Release{Key: pass.Key, Value: pass.Value, RepeatFor: pass.RepeatFor}.Request()
+	case req.Op == node.Pass && lacksPoll && !canHandOff(protocol.HandoffOf(&req)):
+		handoff := protocol.HandoffOf(&req)
+		release := protocol.Release{Key: handoff.Key, Value: handoff.Value, RepeatFor: handoff.RepeatFor}.Request()
 		release.Decided = req.Decided
 		a.Listener.Send(release, done)
 	default:
@@ -118,10 +118,10 @@ func isServerFault(err error) bool {
 	return errors.As(err, new(nodeerror.ServerError)) || errors.Is(err, node.ErrConfig) || errors.Is(err, node.ErrReplica)
 }
 
-// canHandOver reports whether a node without Poll can carry out a Pass. Such a node cannot choose the waiter itself, and
-// hands over no permits. It would also hand a key to a set, which accepts no handoff. In these cases a plain release
-// takes the place of the Pass, and wakes the first waiter.
-func canHandOver(pass protocol.Pass) bool {
-	value, _, isNamed := protocol.ParseWaiterName(pass.Successor)
-	return isNamed && pass.SlotCount == 0 && protocol.SetSize(value) == 0
+// canHandOff reports whether a node without Poll can carry out a handoff. Such a node cannot choose the waiter itself,
+// and hands off no permits. It would also hand a key to a set, which accepts no handoff. In these cases a plain release
+// takes the place of the handoff, and wakes the first waiter.
+func canHandOff(handoff protocol.Handoff) bool {
+	value, _, isNamed := protocol.ParseWaiterName(handoff.Successor)
+	return isNamed && handoff.SlotCount == 0 && protocol.SetSize(value) == 0
 }

@@ -199,7 +199,7 @@ func TestPollReplyIsAssembledFromEntryReplies(t *testing.T) {
 			pollOf(0, stored(reader, 5), stored(writer, 9)), replies{reader: {First: true}, writer: {Holder: protocol.ReadersMarker}},
 			protocol.PollReply{Holder: protocol.ReadersMarker, OtherEntries: others(6, 1)},
 		},
-		"handed over to an entry that leaves": {
+		"handed off to an entry that leaves": {
 			pollOf(0, removed(writer)), replies{probe: {Holder: writer}},
 			protocol.PollReply{Holder: writer, Grants: []node.Entry{{Key: "k", Value: writer}}, OtherEntries: others(0, 1)},
 		},
@@ -269,12 +269,12 @@ func TestUnsupportedHandoffBecomesARelease(t *testing.T) {
 		"of a permit":         {named, 3, node.Release},
 	} {
 		n := new(scriptedNode)
-		pass := protocol.Pass{Key: "k", Value: "v", RepeatFor: time.Minute, Successor: c.successor, SlotCount: c.slots}.Request()
-		mustSend(t, adapterThatLacksPoll(n), pass)
+		handoff := protocol.Handoff{Key: "k", Value: "v", RepeatFor: time.Minute, Successor: c.successor, SlotCount: c.slots}.Request()
+		mustSend(t, adapterThatLacksPoll(n), handoff)
 		if got := n.requests[0]; got.Op != c.want || got.Key != "k" || got.Value != "v" || got.TTL != time.Minute {
 			t.Errorf("%s: sent %+v", title, got)
 		}
-		mustSend(t, Wrap(n), pass)
+		mustSend(t, Wrap(n), handoff)
 		if got := n.requests[1].Op; got != node.Pass {
 			t.Errorf("%s: a node that may have Poll got a %v", title, got)
 		}
@@ -294,7 +294,7 @@ func TestProbeQueuesLastAndExpiresImmediately(t *testing.T) {
 // The channel lets a slow node skip a request that the other nodes have already decided.
 func TestTranslatedRequestsKeepTheDecidedChannel(t *testing.T) {
 	decided := make(chan struct{})
-	for _, req := range []node.Request{pollOf(0, stored(writer, 5)), protocol.Pass{Key: "k", Value: "v"}.Request()} {
+	for _, req := range []node.Request{pollOf(0, stored(writer, 5)), protocol.Handoff{Key: "k", Value: "v"}.Request()} {
 		n := new(scriptedNode)
 		req.Decided = decided
 		mustSend(t, adapterThatLacksPoll(n), req)

@@ -163,7 +163,7 @@ func enterRequest(poll protocol.Poll, entry node.QueueEntry) node.Request {
 }
 
 // leaveRequest returns the request that removes one entry of a poll. Like a poll, it asks the node to keep a key that
-// was handed over to the entry, because another call of the Locker may be taking that key.
+// was handed off to the entry, because another call of the Locker may be taking that key.
 func leaveRequest(poll protocol.Poll, entry node.QueueEntry) node.Request {
 	value, ttl, _ := protocol.ParseWaiterName(entry.Waiter)
 	if poll.SlotCount == 0 {

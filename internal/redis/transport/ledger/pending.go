@@ -86,7 +86,7 @@ func newPendingRelease(attempt Attempt) *pendingRelease {
 	req.Decided = nil
 	protocol.SetPatience(&req, nil)
 	protocol.ForbidDirectSend(&req)
-	if req.Op == protocol.OpPass {
+	if req.Op == protocol.OpHandoff {
 		req.Op = protocol.OpRelease // A retry makes no handoff. The next waiter is notified by other nodes, or polls.
 	}
 	return &pendingRelease{req: req, placeholderEnd: attempt.PlaceholderEnd, retryDelay: minReleaseRetryDelay}

@@ -38,7 +38,7 @@ func TestStartAllSkipsOnlyReleasesInProgress(t *testing.T) {
 }
 
 func TestHandoffIsRetriedAsAnIndependentRelease(t *testing.T) {
-	handoff := protocol.Pass{Key: "key", Value: "a"}.Request()
+	handoff := protocol.Handoff{Key: "key", Value: "a"}.Request()
 	handoff.Decided = make(chan struct{})
 	protocol.SetPatience(&handoff, new(protocol.Patience))
 	l := New[call]()
@@ -48,7 +48,7 @@ func TestHandoffIsRetriedAsAnIndependentRelease(t *testing.T) {
 	require.Equal(t, "operation", retry.Op, protocol.OpRelease)
 	require.Equal(t, "Decided", retry.Decided, nil)
 	require.Equal(t, "patience", protocol.PatienceOf(retry), nil)
-	require.Equal(t, "operation of the original request", handoff.Op, protocol.OpPass)
+	require.Equal(t, "operation of the original request", handoff.Op, protocol.OpHandoff)
 }
 
 func TestRetryIsNotSentDirectly(t *testing.T) {

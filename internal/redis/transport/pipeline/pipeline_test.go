@@ -17,7 +17,7 @@ import (
 // a separate command that caches the script.
 func TestWhichCommandsCarryTheirScript(t *testing.T) {
 	poll := new(protocol.Poll{Key: "k"}.Request())
-	pass := new(protocol.Pass{Key: "k", Value: "v"}.Request())
+	handoff := new(protocol.Handoff{Key: "k", Value: "v"}.Request())
 	release := new(protocol.Release{Key: "k", Value: "v"}.Request())
 	force := new(protocol.Force{Key: "k"}.Request())
 	sameKey := new(protocol.Inspect{Key: "k"}.Request())
@@ -27,21 +27,21 @@ func TestWhichCommandsCarryTheirScript(t *testing.T) {
 		encoding          Encoding
 		keysOnManyServers bool
 		serverIsUnknown   bool
-		serverHasPass     bool
+		serverHasScript   bool
 		want              string
 	}{
-		"one of each":        {requests: []*protocol.Request{pass, poll}, want: "eval eval"},
+		"one of each":        {requests: []*protocol.Request{handoff, poll}, want: "eval eval"},
 		"one shared command": {requests: []*protocol.Request{release, release}, want: "eval"},
-		"several":            {requests: []*protocol.Request{pass, poll, pass, pass}, want: "load evalsha eval evalsha evalsha"},
-		"loaded before":      {requests: []*protocol.Request{pass, pass}, serverHasPass: true, want: "evalsha evalsha"},
-		"many servers":       {requests: []*protocol.Request{pass, pass}, keysOnManyServers: true, want: "eval eval"},
-		"unknown server":     {requests: []*protocol.Request{pass, pass}, serverIsUnknown: true, want: "eval eval"},
+		"several":            {requests: []*protocol.Request{handoff, poll, handoff, handoff}, want: "load evalsha eval evalsha evalsha"},
+		"loaded before":      {requests: []*protocol.Request{handoff, handoff}, serverHasScript: true, want: "evalsha evalsha"},
+		"many servers":       {requests: []*protocol.Request{handoff, handoff}, keysOnManyServers: true, want: "eval eval"},
+		"unknown server":     {requests: []*protocol.Request{handoff, handoff}, serverIsUnknown: true, want: "eval eval"},
 		"forced unlock":      {requests: []*protocol.Request{otherKey, sameKey, force}, want: "evalsha eval eval"},
-		"retry":              {requests: []*protocol.Request{pass, pass}, encoding: Encoding{withSources: true}, want: "eval eval"},
+		"retry":              {requests: []*protocol.Request{handoff, handoff}, encoding: Encoding{withSources: true}, want: "eval eval"},
 	}
 	for name, test := range tests {
 		p := Pipeline[int]{KeysOnManyServers: test.keysOnManyServers, ServerIsUnknown: test.serverIsUnknown, LoadedScripts: new(LoadedScripts)}
-		p.LoadedScripts.isLoaded[protocol.OpPass].Store(test.serverHasPass)
+		p.LoadedScripts.isLoaded[protocol.OpHandoff].Store(test.serverHasScript)
 		p.Encoder.Configure(protocol.Rules{}, time.Second, wire.NoEviction)
 		p.Encode(entriesOf(test.requests...), test.encoding)
 		var kinds []string
@@ -67,9 +67,9 @@ func TestArgumentBufferIsClearedAndReused(t *testing.T) {
 // A handoff is never sent again, so nothing else would bring its script back after SCRIPT FLUSH.
 func TestScriptSourceIsSentAgainAfterNoScript(t *testing.T) {
 	p := Pipeline[int]{LoadedScripts: new(LoadedScripts)}
-	p.LoadedScripts.isLoaded[protocol.OpPass].Store(true)
+	p.LoadedScripts.isLoaded[protocol.OpHandoff].Store(true)
 	p.Encoder.Configure(protocol.Rules{}, time.Second, wire.NoEviction)
-	entries := entriesOf(new(protocol.Pass{Key: "k", Value: "v"}.Request()))
+	entries := entriesOf(new(protocol.Handoff{Key: "k", Value: "v"}.Request()))
 	p.Encode(entries, Encoding{})
 	p.commandResults[0].Err = errNoScript
 	p.SplitResults()
@@ -114,12 +114,12 @@ func TestAdjacentRequestsShareACommandOnlyOnOneServer(t *testing.T) {
 
 func TestResultOfALoadCommandIsSkipped(t *testing.T) {
 	p := newPipeline()
-	handoff := new(protocol.Pass{Key: "k", Value: "v"}.Request())
+	handoff := new(protocol.Handoff{Key: "k", Value: "v"}.Request())
 	entries := entriesOf(handoff, handoff)
 	encodeAndReply(t, p, entries, p.FirstEncoding(), wire.Result{Value: "loaded"}, deleted, notFound)
 	assertEqual(t, "first result", entries[0].Result, deleted)
 	assertEqual(t, "second result", entries[1].Result, notFound)
-	assertEqual(t, "script is loaded", p.LoadedScripts.isLoaded[protocol.OpPass].Load(), true)
+	assertEqual(t, "script is loaded", p.LoadedScripts.isLoaded[protocol.OpHandoff].Load(), true)
 }
 
 // Without ReusesWords, a client may keep a command's arguments: encoding the next pipeline must not overwrite them.

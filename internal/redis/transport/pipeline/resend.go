@@ -83,7 +83,7 @@ func selectForResend[C any](entries []Entry[C], needsResend func(wire.Result) bo
 		if !wire.IsSafeToRepeat(req.Op) {
 			continue
 		}
-		if req.Op == protocol.OpPass {
+		if req.Op == protocol.OpHandoff {
 			// The waiter may have had the key and released it already. A second handoff would give out the same
 			// value twice (R6).
 			release := *req

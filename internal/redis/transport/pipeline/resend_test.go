@@ -133,11 +133,11 @@ func TestForcedUnlockAndSetMaxTTLAreNeverResent(t *testing.T) {
 }
 
 func TestHandoffIsResentAsARelease(t *testing.T) {
-	handoff := Entry[int]{Call: new(int), Req: new(protocol.Pass{Key: "k", Value: "v"}.Request()), Result: replyLost}
+	handoff := Entry[int]{Call: new(int), Req: new(protocol.Handoff{Key: "k", Value: "v"}.Request()), Result: replyLost}
 	resent := AfterBrokenConnection([]Entry[int]{handoff}).Entries[0]
 	assertEqual(t, "operation", resent.Req.Op, protocol.OpRelease)
 	assertEqual(t, "call", resent.Call, handoff.Call)
-	assertEqual(t, "operation of the original request", handoff.Req.Op, protocol.OpPass)
+	assertEqual(t, "operation of the original request", handoff.Req.Op, protocol.OpHandoff)
 }
 
 func TestMergedResultOfAResentRelease(t *testing.T) {

@@ -82,7 +82,7 @@ func (s *subscription) handleEcho() {
 }
 
 // handleEchoReply ends the subscription if the node's server has no subscriber. The test message may arrive all the
-// same, because servers pass messages on to their replicas and within a cluster. But a server hands no lock over
+// same, because servers pass messages on to their replicas and within a cluster. But a server hands off no lock
 // unless it counts a subscriber itself, so its messages about handoffs would be false.
 func (s *subscription) handleEchoReply(reply protocol.Reply) {
 	switch reply.Vote {

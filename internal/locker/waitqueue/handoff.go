@@ -11,8 +11,8 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// maxRememberedHandOvers is the number of names at which a Driver forgets its handoffs, to bound its memory.
-const maxRememberedHandOvers = 1024
+// maxRememberedHandoffs is the number of names at which a Driver forgets its handoffs, to bound its memory.
+const maxRememberedHandoffs = 1024
 
 // SuccessorOfName returns the waiter that should get a lock when its holder releases it. holderQueued says whether
 // the holder itself had to wait in the queues. The result is nil if nobody seems to wait. An ordinary release then
@@ -34,7 +34,7 @@ func (d *Driver) SuccessorOfName(c *claim.Claim, holderQueued bool) *claim.Succe
 	if waiter == "" && !holderQueued {
 		return nil
 	}
-	d.recordHandOver(waiting.Topic{Key: c.Key()})
+	d.recordHandoff(waiting.Topic{Key: c.Key()})
 	return &claim.Successor{Waiter: waiter}
 }
 
@@ -59,13 +59,13 @@ func (d *Driver) HolderReleased(deadline *waiting.WorkDeadline, workHasFailed bo
 	d.runOnMachineAndApplyEffects(func(now time.Time) { d.machine.HolderReleased(now, deadline, workHasFailed) })
 }
 
-func (d *Driver) recordHandOver(topic waiting.Topic) {
+func (d *Driver) recordHandoff(topic waiting.Topic) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if len(d.lastHandOverAtByTopic) >= maxRememberedHandOvers {
-		clear(d.lastHandOverAtByTopic)
+	if len(d.lastHandoffAtByTopic) >= maxRememberedHandoffs {
+		clear(d.lastHandoffAtByTopic)
 	}
-	d.lastHandOverAtByTopic[topic] = time.Now()
+	d.lastHandoffAtByTopic[topic] = time.Now()
 }
 
 // Contended reports whether trying to acquire before queueing would be in vain. That is so if other calls of this
@@ -76,33 +76,33 @@ func (d *Driver) Contended(topic waiting.Topic) bool {
 	if d.machine.HasWaiters(topic) {
 		return true
 	}
-	handedOverAt, ok := d.lastHandOverAtByTopic[topic]
-	return ok && time.Since(handedOverAt) < d.deps.Group.Settings.NodeTimeout
+	handedOffAt, ok := d.lastHandoffAtByTopic[topic]
+	return ok && time.Since(handedOffAt) < d.deps.Group.Settings.NodeTimeout
 }
 
-// GiveBack releases a key that was handed over to a call, if the call does not keep the key as its lock.
+// GiveBack releases a key that was handed off to a call, if the call does not keep the key as its lock.
 func (d *Driver) GiveBack(c *claim.Claim) {
 	d.deps.Subscriptions.Unregister(c.Value())
 	d.deps.Subscriptions.Retain()
 	d.broadcastGrantReturn(c.PlainRelease(), c.HadValue)
 }
 
-// requestToReturnGrant makes the request for a handed-over key that no call wants. The request releases the key, or
+// requestToReturnGrant makes the request for a handed-off key that no call wants. The request releases the key, or
 // hands it on to the next waiter.
 func (d *Driver) requestToReturnGrant(unwanted waiting.Return) node.Request {
 	grant := unwanted.Grant
 	release := protocol.Release{Key: grant.Key, Value: grant.Value, RepeatFor: grant.TTL}
-	if !unwanted.PassOn {
+	if !unwanted.HandOff {
 		return release.Request()
 	}
 	// The next holder's fencing token must exceed the tokens that the nodes issued with this handoff.
 	for _, fromNode := range grant.Nodes {
 		d.deps.Tokens.Observe(fromNode.Token)
 	}
-	return d.deps.Claims.HandOverRequest(release, claim.Successor{Waiter: unwanted.Next, Permits: unwanted.Topic.Slots})
+	return d.deps.Claims.HandoffRequest(release, claim.Successor{Waiter: unwanted.Next, Permits: unwanted.Topic.Slots})
 }
 
-// broadcastGrantReturn sends all nodes the request that gives up a handed-over key. The caller must have called
+// broadcastGrantReturn sends all nodes the request that gives up a handed-off key. The caller must have called
 // Subscriptions.Retain. broadcastGrantReturn calls Release when all nodes have answered. A failure on a node that may have
 // the key is relayed to the other waiters.
 func (d *Driver) broadcastGrantReturn(req node.Request, mayHaveKey func(i int) bool) {

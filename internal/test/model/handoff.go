@@ -9,8 +9,8 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// pass releases a key and hands it over to a waiter, as pass.lua does.
-func (s *Server) pass(rules *node.Rules, req protocol.Pass) any {
+// handoff releases a key and gives it to a waiter, as pass.lua does.
+func (s *Server) handoff(rules *node.Rules, req protocol.Handoff) any {
 	s.liftBarrier(req.Key)
 	s.endLongLock(req.Key, req.Value, protocol.TombstoneOfRelease)
 	e, found := s.lookup(req.Key)
@@ -19,7 +19,7 @@ func (s *Server) pass(rules *node.Rules, req protocol.Pass) any {
 		delete(s.Data.keys, replacementKey(req.Key, req.Value))
 		return resultNo
 	}
-	handed := s.handOff(rules, req, holderMatches)
+	handed := s.giveToWaiter(rules, req, holderMatches)
 	if holderMatches && !handed {
 		delete(s.Data.keys, req.Key)
 		s.wakeWaiters(req.Key)
@@ -27,8 +27,8 @@ func (s *Server) pass(rules *node.Rules, req protocol.Pass) any {
 	return boolResult(holderMatches)
 }
 
-// handOff gives the key to the successor, and reports whether that succeeded.
-func (s *Server) handOff(rules *node.Rules, req protocol.Pass, holderMatches bool) bool {
+// giveToWaiter gives the key to the successor, and reports whether that succeeded.
+func (s *Server) giveToWaiter(rules *node.Rules, req protocol.Handoff, holderMatches bool) bool {
 	q := s.queue(queueKey(req.Key, req.SlotCount))
 	permit := req.SlotCount > 0
 	slot := 0
@@ -96,7 +96,7 @@ func withSuffix(value, suffix string) string {
 
 // handoffToken returns the token of a handoff. new_token in pass.lua explains why a permit keeps
 // the proposed one.
-func (s *Server) handoffToken(rules *node.Rules, req protocol.Pass, floor uint64, permitFromHolder bool) int64 {
+func (s *Server) handoffToken(rules *node.Rules, req protocol.Handoff, floor uint64, permitFromHolder bool) int64 {
 	if rules.Fencing && permitFromHolder && floor < req.ProposedToken && req.ProposedToken <= s.tokenCap() {
 		s.raiseCounterTo(req.Key, req.ProposedToken)
 		return int64(req.ProposedToken)
