@@ -117,7 +117,7 @@ func SurveyFor(pattern string) Request { return protocol.Survey{Pattern: pattern
 // Deprecated: A Locker brings nodes up to date automatically. See [Settle] for the request format.
 func SettleAbove(floor, surveyed uint64) Request {
 	now := uint64(time.Now().UnixMilli())
-	return protocol.Settle{Floor: floor, SurveyedAt: surveyed, ClientUnixMillis: now}.Request()
+	return protocol.CatchUp{Floor: floor, SurveyedAt: surveyed, ClientUnixMillis: now}.Request()
 }
 
 // VouchFor returns a Vouch request for the node with the given identity. latest is the deadline for executing it.

@@ -113,7 +113,7 @@ const (
 	// node has caught up, meaning that it has a token floor. The reply includes Now and MaxTTL. Its Token is the node's
 	// highest token counter, and Left is the longest possible TTL of any lock on the node.
 	Mark Op = protocol.OpMark
-	// Settle completes a node's catch-up: it lifts the quarantine and ensures that the node's future fencing tokens are
+	// Settle is the catch-up request. It lifts the node's quarantine and ensures that its future fencing tokens are
 	// greater than Token. When a node replies with Behind set, send it a Survey, query the other nodes, and then send
 	// Settle. The following Request fields have special meanings:
 	//
@@ -129,7 +129,7 @@ const (
 	// Before sending Settle, a Locker uses unexported operations to copy long locks (locks with a TTL above the MaxTTL)
 	// to the node. An application that sends Settle directly must instead wait for these locks to expire, by setting
 	// Quarantine to the largest Left reported by any Mark.
-	Settle Op = protocol.OpSettle
+	Settle Op = protocol.OpCatchUp
 	// Survey inspects a node before Bootstrap. Other is the pattern that matches lock keys. The reply includes State,
 	// Identity, Now and MaxTTL.
 	Survey Op = protocol.OpSurvey

@@ -261,12 +261,12 @@ func TestTokensRise(t *testing.T) {
 		}
 		s.injectUntilDone(3*sec, func(i int) { f.models[i].wipeAndQuarantine(sec, s.chance(0.5)) })
 		s.assertSafety(1)
-		written, settled := 0, 0
+		written, catchUps := 0, 0
 		for _, c := range f.clients {
 			written += len(c.events(redlock.TokenWrittenBack))
-			settled += len(c.events(redlock.NodeSettled))
+			catchUps += len(c.events(redlock.NodeSettled))
 		}
-		f.assertTrue(len(s.holds) > 2000 && written > 50 && settled >= 5, "%d locks, %d written back, %d nodes settled",
-			len(s.holds), written, settled)
+		f.assertTrue(len(s.holds) > 2000 && written > 50 && catchUps >= 5, "%d locks, %d written back, %d nodes caught up",
+			len(s.holds), written, catchUps)
 	})
 }

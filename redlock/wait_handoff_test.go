@@ -54,9 +54,9 @@ func TestHandoffAfterARestart(t *testing.T) {
 			"so many rounds that the test shows nothing")
 		time.Sleep(20 * ms)
 		a.assertEqual("nodes", len(a.nodesWithValue(held.Value())), 3)
-		settled := append(a.events(redlock.NodeSettled), b.events(redlock.NodeSettled)...)
-		a.assertTrue(len(settled) == 1 || len(settled) == 2, "events %v", settled)
-		for _, e := range settled {
+		catchUps := append(a.events(redlock.NodeSettled), b.events(redlock.NodeSettled)...)
+		a.assertTrue(len(catchUps) == 1 || len(catchUps) == 2, "events %v", catchUps)
+		for _, e := range catchUps {
 			a.assertNoError(e.Err)
 		}
 		a.unlockAndAssertClean(pending.mustAcquireAfterUnlock(held))

@@ -44,7 +44,7 @@ var tokenControls = []Control{
 		By:     check.TokenBack,
 		Search: sim,
 		Edits: []Edit{
-			replace("internal/locker/fleet/settle.go", "max(others.highestCounter, latestClock)", "survey.Now"),
+			replace("internal/locker/fleet/catchupjob.go", "max(others.highestCounter, latestClock)", "survey.Now"),
 		},
 	},
 	{
@@ -53,7 +53,7 @@ var tokenControls = []Control{
 		By:     check.TokenBack,
 		Search: sim,
 		Edits: []Edit{
-			replace("internal/locker/fleet/settle.go",
+			replace("internal/locker/fleet/catchupjob.go",
 				"floorFromClocks(latestClock, max(others.highestCounter, own.HighestCounter))",
 				"latestClock"),
 		},
@@ -73,7 +73,7 @@ var tokenControls = []Control{
 		Breaks: "a client completes a node's recovery only if it can reach a majority of the nodes",
 		By:     check.TokenRepeated,
 		Edits: []Edit{
-			replace("internal/locker/fleet/settle.go", "if others.reachable+1 < a.group.Majority() {", "if false {"),
+			replace("internal/locker/fleet/catchupjob.go", "if others.reachable+1 < a.group.Majority() {", "if false {"),
 		},
 	},
 	{

@@ -2,11 +2,11 @@
 //
 // Each operation has two forms:
 //
-//   - A typed request, such as [Settle], has a named field for each parameter. The library builds and reads requests in
-//     this form.
+//   - A typed request, such as [CatchUp], has a named field for each parameter. The library builds and reads requests
+//     in this form.
 //   - [Request] is the flat envelope in which every request is sent to a node. It is public API, and operations share
-//     its fields. The Request method of a typed request fills the envelope, and a function such as [SettleOf] reads it.
-//     Together they define the mapping between parameters and fields.
+//     its fields. The Request method of a typed request fills the envelope, and a function such as [CatchUpOf] reads
+//     it. Together they define the mapping between parameters and fields.
 //
 // [Reply] is the flat envelope for all replies. If an operation gives its fields a special meaning, a typed reply such
 // as [MarkReply] names them. A [Message] is a notification that a node publishes.

@@ -16,9 +16,9 @@ func (Mark) Request() Request {
 	return Request{Op: OpMark}
 }
 
-// Settle is a request that lets a node vote again after its quarantine. It gives the node a lower bound
+// CatchUp is a request that lets a node vote again after its quarantine. It gives the node a lower bound
 // for its fencing tokens (the token floor). The node refuses if its quarantine is not over.
-type Settle struct {
+type CatchUp struct {
 	// Floor is the number that the node's tokens must stay above.
 	Floor uint64
 	// SurveyedAt is this node's time in µs just before the client read the other nodes to compute Floor.
@@ -44,27 +44,27 @@ type Settle struct {
 	LongLockStep LongLockStep
 }
 
-// Request converts the Settle to the generic Request that is sent to a node.
-func (s Settle) Request() Request {
+// Request converts the CatchUp to the generic Request that is sent to a node.
+func (c CatchUp) Request() Request {
 	req := Request{
-		Op:         OpSettle,
-		Token:      s.Floor,
-		Other:      strconv.FormatUint(s.SurveyedAt, 10),
-		Next:       formatUnlessZero(uint64(s.SurveyedMaxTTL.Milliseconds())),
-		Live:       s.Grace,
-		TTL:        s.MaxTTL,
-		Quarantine: s.MinQuarantine,
-		Value:      formatUnlessZero(s.ClientUnixMillis),
+		Op:         OpCatchUp,
+		Token:      c.Floor,
+		Other:      strconv.FormatUint(c.SurveyedAt, 10),
+		Next:       formatUnlessZero(uint64(c.SurveyedMaxTTL.Milliseconds())),
+		Live:       c.Grace,
+		TTL:        c.MaxTTL,
+		Quarantine: c.MinQuarantine,
+		Value:      formatUnlessZero(c.ClientUnixMillis),
 	}
-	if s.LongLockTTL != 0 {
-		req.long = &longLockFields{ttl: s.LongLockTTL, step: s.LongLockStep}
+	if c.LongLockTTL != 0 {
+		req.long = &longLockFields{ttl: c.LongLockTTL, step: c.LongLockStep}
 	}
 	return req
 }
 
-// SettleOf reads the parameters of the Settle operation from a generic Request.
-func SettleOf(req *Request) Settle {
-	return Settle{
+// CatchUpOf reads the parameters of the CatchUp operation from a generic Request.
+func CatchUpOf(req *Request) CatchUp {
+	return CatchUp{
 		Floor:            req.Token,
 		SurveyedAt:       parseUnsigned(req.Other),
 		SurveyedMaxTTL:   time.Duration(parseUnsigned(req.Next)) * time.Millisecond,

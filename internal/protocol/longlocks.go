@@ -26,7 +26,7 @@ type LongLock struct {
 	Left time.Duration
 }
 
-// LongLockStep says what a [Settle] does about long locks.
+// LongLockStep says what a [CatchUp] does about long locks.
 type LongLockStep string
 
 const (
@@ -129,7 +129,7 @@ type CopyLongLocks struct {
 	Copier string
 	// Turn is for how long the node refuses other copies from now on. With 0 the request only ends the turn.
 	Turn time.Duration
-	// SurveyedAt is [Settle.SurveyedAt]. The node refuses if it has lost data since.
+	// SurveyedAt is [CatchUp.SurveyedAt]. The node refuses if it has lost data since.
 	SurveyedAt uint64
 	// Locks are the locks to set. Those whose Left is 0 are pruned instead.
 	Locks []LongLock

@@ -14,7 +14,7 @@ const (
 	OpInspect
 	OpForce
 	OpMark
-	OpSettle
+	OpCatchUp
 	OpSurvey
 	OpVouch
 	OpEnter
@@ -36,7 +36,7 @@ const (
 	OpReadEvictionPolicy
 	OpReadEvictionCount
 
-	// The catch-up sends these, and only if a node has reported long locks or placeholders.
+	// The catch-up job sends these, and only if a node has reported long locks or placeholders.
 
 	OpReadLongLocks
 	OpCopyLongLocks
@@ -49,7 +49,7 @@ const (
 
 	OpReadReplication
 
-	// The catch-up sends this, and only about listed locks.
+	// The catch-up job sends this, and only about listed locks.
 
 	OpFindTombstone
 
@@ -57,7 +57,7 @@ const (
 
 	OpRelay
 
-	// The catch-up sends this, and only if a node has reported placeholders.
+	// The catch-up job sends this, and only if a node has reported placeholders.
 
 	OpCopyPlaceholders
 
@@ -92,7 +92,7 @@ var opNames = [OpCount]string{
 	OpEcho:               "echo",
 	OpRelay:              "relay of a release",
 	OpMark:               "mark",
-	OpSettle:             "settle",
+	OpCatchUp:            "settle",
 	OpSurvey:             "survey",
 	OpVouch:              "vouch",
 	OpSetMaxTTL:          "change of MaxTTL",

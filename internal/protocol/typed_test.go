@@ -59,7 +59,7 @@ func TestTypedRequestsAndRepliesRoundTrip(t *testing.T) {
 	assertRequestRoundTrip(t, OpRelease, ReleaseOf)
 	assertRequestRoundTrip(t, OpResume, ResumeOf)
 	assertRequestRoundTrip(t, OpFence, FenceOf)
-	assertRequestRoundTrip(t, OpSettle, SettleOf)
+	assertRequestRoundTrip(t, OpCatchUp, CatchUpOf)
 	assertRequestRoundTrip(t, OpSurvey, SurveyOf)
 	assertRequestRoundTrip(t, OpVouch, VouchOf)
 	assertRequestRoundTrip(t, OpEnter, EnterOf)

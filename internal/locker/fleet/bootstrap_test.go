@@ -220,22 +220,22 @@ func TestForceBootstrapKeepsTheHighestCounterAndTheLongestMaxTTL(t *testing.T) {
 }
 
 // Node 0 needs to catch up, node 1 votes and has a long lock, and node 2 is unresponsive. The catch-up may be forced
-// only if the unresponsive node is what blocks it. settled lists the nodes on which it was forced.
+// only if the unresponsive node is what blocks it. caughtUp lists the nodes on which it was forced.
 func TestEndWaitsForSilentNodes(t *testing.T) {
 	for name, c := range map[string]struct {
-		size    int
-		change  func(f *stubFleet)
-		settled string
+		size     int
+		change   func(f *stubFleet)
+		caughtUp string
 	}{
-		"too few sources":          {3, func(*stubFleet) {}, "node0"},
-		"all nodes answer":         {3, func(f *stubFleet) { f.nodes[2].failure = nil }, ""},
-		"enough nodes vote":        {5, func(*stubFleet) {}, ""},
-		"there are no long locks":  {3, func(f *stubFleet) { f.nodes[1].mark.LongLockTTL = 0 }, ""},
-		"the node stops":           {3, func(f *stubFleet) { f.nodes[0].replyByOp[protocol.OpSurvey] = timedOut }, ""},
-		"the Settle is lost":       {3, func(f *stubFleet) { f.nodes[0].replyByOp[protocol.OpSettle] = timedOut }, ""},
-		"the quarantine continues": {3, func(f *stubFleet) { f.nodes[0].replyByOp[protocol.OpSettle] = refused }, ""},
+		"too few sources":              {3, func(*stubFleet) {}, "node0"},
+		"all nodes answer":             {3, func(f *stubFleet) { f.nodes[2].failure = nil }, ""},
+		"enough nodes vote":            {5, func(*stubFleet) {}, ""},
+		"there are no long locks":      {3, func(f *stubFleet) { f.nodes[1].mark.LongLockTTL = 0 }, ""},
+		"the node stops":               {3, func(f *stubFleet) { f.nodes[0].replyByOp[protocol.OpSurvey] = timedOut }, ""},
+		"the catch-up request is lost": {3, func(f *stubFleet) { f.nodes[0].replyByOp[protocol.OpCatchUp] = timedOut }, ""},
+		"the quarantine continues":     {3, func(f *stubFleet) { f.nodes[0].replyByOp[protocol.OpCatchUp] = refused }, ""},
 		"the Locker is closed meanwhile": {3, func(f *stubFleet) {
-			f.nodes[0].replyByOp[protocol.OpSettle] = refused
+			f.nodes[0].replyByOp[protocol.OpCatchUp] = refused
 			time.AfterFunc(time.Millisecond, func() { close(f.closing) })
 		}, ""},
 	} {
@@ -247,8 +247,8 @@ func TestEndWaitsForSilentNodes(t *testing.T) {
 			f.nodes[2].failure = &timedOut
 			c.change(f)
 			began := time.Now()
-			require.Equal(t, "settled", strings.Join(EndWaitsForSilentNodes(t.Context(), f.Admin), " "), c.settled)
-			if c.settled != "" {
+			require.Equal(t, "caught up", strings.Join(EndWaitsForSilentNodes(t.Context(), f.Admin), " "), c.caughtUp)
+			if c.caughtUp != "" {
 				require.Equal(t, "time taken", time.Since(began), 0)
 				require.Equal(t, "copied locks", len(copiedPages(f.nodes[0])), 1)
 			}

@@ -6,7 +6,7 @@
 // them, through an [Admin]:
 //
 //   - check.go validates the list of nodes when a Locker is created.
-//   - catchup.go and settle.go readmit a node after its quarantine, and give it a token floor and the MaxTTL.
+//   - catchup.go and catchupjob.go readmit a node after its quarantine, and give it a token floor and the MaxTTL.
 //   - longlocks.go, longlist.go and copy.go copy the locks whose TTL exceeds the MaxTTL to such a node.
 //   - placeholders.go and placeholdercopy.go copy long MinHolds to such a node, without making its vote depend on that.
 //   - tombstones.go uses the nodes' records of releases, called tombstones, to keep released locks from being restored.

@@ -99,15 +99,15 @@ func (a *Admin) EndAllQuarantines(ctx context.Context) error {
 // EndWaitsForSilentNodes lets those nodes vote that are out of quarantine, and only wait out long locks because another
 // node is silent (R19). They get the long locks of the nodes that answer. The operator confirms that nobody holds any
 // other. The result has the names of the nodes that vote now.
-func EndWaitsForSilentNodes(ctx context.Context, admins ...*Admin) (settled []string) {
+func EndWaitsForSilentNodes(ctx context.Context, admins ...*Admin) (caughtUp []string) {
 	for _, a := range admins {
 		for _, i := range a.nodesThatMayWaitForSilentOnes(ctx) {
 			if ctx.Err() == nil && a.restoreVoteAfterQuarantine(i, true) {
-				settled = append(settled, a.group.Nodes[i].Addr())
+				caughtUp = append(caughtUp, a.group.Nodes[i].Addr())
 			}
 		}
 	}
-	return settled
+	return caughtUp
 }
 
 // nodesThatMayWaitForSilentOnes returns the nodes that answer and do not vote, if long locks cannot be copied to them.

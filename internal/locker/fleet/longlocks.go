@@ -34,17 +34,17 @@ func (a *Admin) chooseSources(others otherNodesSummary) []int {
 	return nil
 }
 
-// settle asks node i to vote again, and returns its answer. If there are long locks, it copies them first. Where that
-// fails, the node agrees only when those that it may have forgotten have expired. retry then says whether another
+// sendCatchUp asks node i to vote again, and returns its answer. If there are long locks, it copies them first. Where
+// that fails, the node agrees only when those that it may have forgotten have expired. retry then says whether another
 // attempt may succeed soon.
-func (a *Admin) settle(i int, plan catchUpPlan) (vote quorum.Vote, retry bool) {
+func (a *Admin) sendCatchUp(i int, plan catchUpPlan) (vote quorum.Vote, retry bool) {
 	req := plan.request
 	if req.LongLockTTL == 0 {
 		return a.askNode(i, req.Request()).Vote, false
 	}
 	a.finishReleasesEarly(i, plan)
 	if plan.sources == nil {
-		return a.settleWithoutCopy(i, plan, errTooFewSources), false
+		return a.catchUpWithoutCopy(i, plan, errTooFewSources), false
 	}
 
 	// A copy that begins during the quarantine could miss a lock whose round is still under way.
@@ -58,14 +58,14 @@ func (a *Admin) settle(i int, plan catchUpPlan) (vote quorum.Vote, retry bool) {
 	job := a.newCopyJob(i, plan)
 	defer job.endTurn()
 	if err := job.run(); err != nil {
-		return a.settleWithoutCopy(i, plan, err), true
+		return a.catchUpWithoutCopy(i, plan, err), true
 	}
 	return a.askNode(i, plan.request.Request()).Vote, false
 }
 
-// settleWithoutCopy asks node i to vote again if it has waited out all long locks, and returns its answer. obstacle is
+// catchUpWithoutCopy asks node i to vote again if it has waited out all long locks, and returns its answer. obstacle is
 // why they were not copied.
-func (a *Admin) settleWithoutCopy(i int, plan catchUpPlan, obstacle error) quorum.Vote {
+func (a *Admin) catchUpWithoutCopy(i int, plan catchUpPlan, obstacle error) quorum.Vote {
 	req := plan.request
 	req.LongLockStep = protocol.WaitOutLongLocks
 	vote := a.askNode(i, req.Request()).Vote

@@ -66,8 +66,8 @@ func TestCopyUsesLongestRemainingTTLAndFewRequests(t *testing.T) {
 		copies := f.nodes[0].received(protocol.OpCopyLongLocks)
 		require.Equal(t, "requests to take the turn, to copy, and to end the turn", len(copies), 3)
 		require.Equal(t, "the turn at the end", protocol.CopyLongLocksOf(&copies[2]).Turn, 0)
-		settle := protocol.SettleOf(&f.nodes[0].received(protocol.OpSettle)[1])
-		require.Equal(t, "the MaxTTL that is expected after the probe", settle.SurveyedMaxTTL, quarantine)
+		catchUp := protocol.CatchUpOf(&f.nodes[0].received(protocol.OpCatchUp)[1])
+		require.Equal(t, "the MaxTTL that is expected after the probe", catchUp.SurveyedMaxTTL, quarantine)
 	})
 }
 
@@ -78,7 +78,7 @@ func TestMissedReleasesAreLookedUpOncePerRestart(t *testing.T) {
 		f := newFleetWithNodeBehind(3)
 		target := f.nodes[0]
 		target.addLongLock("k", time.Hour)
-		target.replyByOp[protocol.OpSettle] = refused
+		target.replyByOp[protocol.OpCatchUp] = refused
 		for _, identity := range []string{"first", "first", "second"} {
 			target.identity = identity
 			<-f.CatchUp(0)
@@ -111,11 +111,11 @@ func TestCopyIsRetriedAfterAnyLostRequest(t *testing.T) {
 				}
 			}
 			plan, _ := f.planCatchUp(0)
-			_, retry := f.settle(0, plan)
+			_, retry := f.sendCatchUp(0, plan)
 			isLast = f.lostRequest == 0
 			require.Equal(t, "retry", retry, !isLast)
-			settle := protocol.SettleOf(&f.nodes[0].received(protocol.OpSettle)[1])
-			require.Equal(t, "the copy counts as complete", settle.LongLockStep == protocol.LongLocksDone, isLast)
+			catchUp := protocol.CatchUpOf(&f.nodes[0].received(protocol.OpCatchUp)[1])
+			require.Equal(t, "the copy counts as complete", catchUp.LongLockStep == protocol.LongLocksDone, isLast)
 		})
 	}
 }

@@ -288,8 +288,8 @@ func TestWhichRepliesShowThatAFleetIsNew(t *testing.T) {
 	}{{"", resultGranted, true}, {"", errOutOfMemory, false}, {protocol.ProbeBeforeCopy, resultGranted, false}} {
 		runWithFakes(t, "guard n=1", func(f *fakeFixture) {
 			f.master.stubReplies("admit", abstainingStatus("behind"))
-			f.master.stubReplies("settle", c.answer)
-			f.sendSharedAndWait(protocol.Settle{LongLockTTL: time.Hour, LongLockStep: c.step}.Request())
+			f.master.stubReplies("catchup", c.answer)
+			f.sendSharedAndWait(protocol.CatchUp{LongLockTTL: time.Hour, LongLockStep: c.step}.Request())
 			f.connectAndClearEvents()
 			require.Equal(f.t, fmt.Sprintf("new after %+v", c), isNew(f), !c.hasVoted)
 		})

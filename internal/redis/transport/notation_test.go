@@ -32,7 +32,7 @@ var (
 	lastValue        atomic.Uint64
 
 	// opNames is indexed by protocol.Op.
-	opNames = strings.Fields("acquire extend release resume fence inspect force mark settle survey vouch " +
+	opNames = strings.Fields("acquire extend release resume fence inspect force mark catchup survey vouch " +
 		"enter leave handoff acquireall slots leaveslots echo setmaxttl expire scan poll watch admit readpolicy readcount readlong copy " +
 		"extendmany readreplication tombstone relay copyplaceholder checkwrite")
 )
@@ -134,9 +134,9 @@ func (f *nodeFixture) parseRequest(words []string) protocol.Request {
 		req = protocol.Vouch{Identity: f.expand("$id"), Floor: 1, Deadline: uint64(f.evalSum("now+1m"))}.Request()
 	case protocol.OpCopyLongLocks, protocol.OpCopyPlaceholders:
 		req.Next, req.Other = "first", fmt.Sprint(f.evalSum("now"))
-	case protocol.OpSettle:
+	case protocol.OpCatchUp:
 		now := uint64(f.evalSum("now"))
-		req = protocol.Settle{Floor: 1, SurveyedAt: now, ClientUnixMillis: now / 1000}.Request()
+		req = protocol.CatchUp{Floor: 1, SurveyedAt: now, ClientUnixMillis: now / 1000}.Request()
 	}
 	var decided, more, placeholder bool
 	var kept, removed, longLockStep string
@@ -172,10 +172,10 @@ func (f *nodeFixture) parseRequest(words []string) protocol.Request {
 	switch req.Op {
 	case protocol.OpPoll:
 		req.Value = strings.Repeat(req.Value, protocol.LockerIDLength)
-	case protocol.OpSettle:
-		settle := protocol.SettleOf(&req)
-		settle.LongLockTTL, settle.LongLockStep = longLockTTL, protocol.LongLockStep(longLockStep)
-		req = settle.Request()
+	case protocol.OpCatchUp:
+		catchUp := protocol.CatchUpOf(&req)
+		catchUp.LongLockTTL, catchUp.LongLockStep = longLockTTL, protocol.LongLockStep(longLockStep)
+		req = catchUp.Request()
 	case protocol.OpCopyLongLocks:
 		copyLocks := protocol.CopyLongLocksOf(&req)
 		copyLocks.Locks = []protocol.LongLock{{Entry: protocol.Entry{Key: req.Key, Value: req.Value}, Left: req.TTL}}

@@ -151,22 +151,22 @@ func markArguments(c *argumentCodec, _ *protocol.Request) {
 	c.evictionStateArgument()
 }
 
-func settleArguments(c *argumentCodec, req *protocol.Request) {
-	settle := protocol.SettleOf(req)
-	c.preparedToken(&settle.Floor)
-	c.uintArgument(&settle.SurveyedAt)
-	c.millisArgument(&settle.Grace)
-	c.optionalUintArgument(&settle.ClientUnixMillis)
-	c.preparedTTL(&settle.MaxTTL)
-	c.millisArgument(&settle.MinQuarantine)
+func catchUpArguments(c *argumentCodec, req *protocol.Request) {
+	catchUp := protocol.CatchUpOf(req)
+	c.preparedToken(&catchUp.Floor)
+	c.uintArgument(&catchUp.SurveyedAt)
+	c.millisArgument(&catchUp.Grace)
+	c.optionalUintArgument(&catchUp.ClientUnixMillis)
+	c.preparedTTL(&catchUp.MaxTTL)
+	c.millisArgument(&catchUp.MinQuarantine)
 	c.failoverLagArgument()
-	c.optionalMillisArgument(&settle.SurveyedMaxTTL)
+	c.optionalMillisArgument(&catchUp.SurveyedMaxTTL)
 	c.evictionStateArgument()
-	c.millisArgument(&settle.LongLockTTL)
-	c.stringArgument((*string)(&settle.LongLockStep))
+	c.millisArgument(&catchUp.LongLockTTL)
+	c.stringArgument((*string)(&catchUp.LongLockStep))
 	c.layoutArgument()
 	if c.decoding {
-		*req = settle.Request()
+		*req = catchUp.Request()
 	}
 }
 

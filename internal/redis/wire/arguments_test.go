@@ -38,7 +38,7 @@ var fullRequests = []struct {
 	{protocol.Handoff{Key: "k", Value: "v", Successor: "1|w", ProposedToken: 7, Suffix: "s", SlotCount: 3}, allButLag},
 	{protocol.Slots{Family: "k", Value: "v", TTL: second, Ticket: 7, EntryLifetime: minute, SlotCount: 200, FirstSlot: 3}, sentSettings{}},
 	{protocol.Mark{}, sentSettings{layout: true, eviction: true}},
-	{protocol.Settle{
+	{protocol.CatchUp{
 		Floor: 7, SurveyedAt: 8, SurveyedMaxTTL: second, Grace: 2 * second, MaxTTL: 3 * second, MinQuarantine: minute,
 		ClientUnixMillis: 9, LongLockTTL: hour, LongLockStep: protocol.ProbeBeforeCopy,
 	}, sentSettings{layout: true, eviction: true, lag: true}},

@@ -160,10 +160,10 @@ var operations = [protocol.OpCount]operation{
 		arguments:   markArguments,
 		parseResult: parseMark,
 	},
-	protocol.OpSettle: {
+	protocol.OpCatchUp: {
 		script:      newScript(voteLua, include("ttl-record", "token-floor", "catch-up")),
 		keys:        []keyKind{epochKey, countersKey},
-		arguments:   settleArguments,
+		arguments:   catchUpArguments,
 		parseResult: parseYesOrNo,
 	},
 	protocol.OpSurvey: {

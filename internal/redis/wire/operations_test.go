@@ -47,7 +47,7 @@ func TestParseCommand(t *testing.T) {
 		{protocol.Relay{Key: "k", Value: "v"}.Request(), "v"},
 		{protocol.Request{Op: protocol.OpEcho, Other: "redlock:x", Next: "text"}, ""},
 		{protocol.Request{Op: protocol.OpMark}, ""},
-		{protocol.Request{Op: protocol.OpSettle, Token: 7, Other: "9", Value: "8", Live: time.Second, Quarantine: time.Minute}, ""},
+		{protocol.Request{Op: protocol.OpCatchUp, Token: 7, Other: "9", Value: "8", Live: time.Second, Quarantine: time.Minute}, ""},
 		{protocol.Request{Op: protocol.OpSurvey, Other: "*", Value: "id 7"}, ""},
 		{protocol.Request{Op: protocol.OpVouch, Other: "id", Token: 7, Value: "9"}, ""},
 		{protocol.Request{Op: protocol.OpSetMaxTTL, TTL: time.Second}, ""},
@@ -98,7 +98,7 @@ func TestReplies(t *testing.T) {
 	list := func(parts ...any) any { return parts }
 	const no, one, two, three = int64(0), int64(1), int64(2), int64(3)
 	grants := []protocol.Op{protocol.OpAcquire, protocol.OpAcquireAll, protocol.OpResume}
-	yesOrNo := slices.Concat(grants, []protocol.Op{protocol.OpRelease, protocol.OpFence, protocol.OpForce, protocol.OpLeave, protocol.OpLeaveSlots, protocol.OpEcho, protocol.OpRelay, protocol.OpHandoff, protocol.OpExpire, protocol.OpSettle, protocol.OpVouch, protocol.OpSetMaxTTL, protocol.OpCheckWrite})
+	yesOrNo := slices.Concat(grants, []protocol.Op{protocol.OpRelease, protocol.OpFence, protocol.OpForce, protocol.OpLeave, protocol.OpLeaveSlots, protocol.OpEcho, protocol.OpRelay, protocol.OpHandoff, protocol.OpExpire, protocol.OpCatchUp, protocol.OpVouch, protocol.OpSetMaxTTL, protocol.OpCheckWrite})
 	every := slices.Concat(yesOrNo, []protocol.Op{protocol.OpWatch, protocol.OpExtend, protocol.OpInspect, protocol.OpMark, protocol.OpSurvey, protocol.OpEnter, protocol.OpSlots, protocol.OpScan, protocol.OpPoll})
 	for _, c := range []struct {
 		result     any

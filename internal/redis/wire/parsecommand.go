@@ -159,7 +159,7 @@ func ValuesInCommand(words []string) (op protocol.Op, values []string, ok bool) 
 		return command.Op, nil, false
 	}
 	switch command.Op {
-	case protocol.OpSurvey, protocol.OpScan, protocol.OpVouch, protocol.OpSettle, protocol.OpAdmit:
+	case protocol.OpSurvey, protocol.OpScan, protocol.OpVouch, protocol.OpCatchUp, protocol.OpAdmit:
 		return command.Op, nil, false // These operations carry a cursor or a time in Request.Value.
 	}
 	for _, req := range command.Requests {

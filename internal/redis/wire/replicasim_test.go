@@ -191,7 +191,7 @@ func (m *master) tryLock() {
 	case errors.Is(m.lastLockErr, nodeerror.ErrNoValidEpoch):
 		m.send(protocol.Admit{ExpectEpoch: true, MinQuarantine: lockTTL, ClientUnixMillis: clientMillis}.Request())
 	case errors.Is(m.lastLockErr, nodeerror.ErrCatchingUp):
-		m.send(protocol.Settle{Floor: 1, SurveyedAt: uint64(m.now.UnixMicro()), ClientUnixMillis: clientMillis}.Request())
+		m.send(protocol.CatchUp{Floor: 1, SurveyedAt: uint64(m.now.UnixMicro()), ClientUnixMillis: clientMillis}.Request())
 	}
 }
 

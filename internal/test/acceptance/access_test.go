@@ -237,7 +237,7 @@ func (t *fixture) flushAndCatchUp(urls []string) error {
 	locker := t.lockerFromURLs(urls, aclTTL, recorder.observer())
 	t.mustUnlock(t.mustAcquire(locker, "lock:a"))
 	t.runCommand(t.Node(0), "FLUSHALL")
-	require.Eventually(t, hangTimeout, "the node is settled", func() bool {
+	require.Eventually(t, hangTimeout, "the node has caught up", func() bool {
 		time.Sleep(50 * time.Millisecond)
 		t.mustUnlock(t.mustAcquire(locker, "lock:a"))
 		return len(recorder.ofKind(redlock.NodeSettled)) > 0

@@ -182,7 +182,7 @@ func TestFleetVotesByItself(t *testing.T) {
 				"the nodes voted after %v, want %v", took, quarantine)
 			t.waitForAllNodesToGrant(locker, "lock:b")
 			t.assertTrue(len(recorder.nodeNames(redlock.NodeSettled)) == t.Len(),
-				"settled: %v", recorder.nodeNames(redlock.NodeSettled))
+				"caught up: %v", recorder.nodeNames(redlock.NodeSettled))
 		})
 	}
 }

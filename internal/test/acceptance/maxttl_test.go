@@ -351,7 +351,7 @@ func TestRoundLongerThanAQuarantine(t *testing.T) {
 	})
 }
 
-// A delayed catch-up request (Settle) carries the old MaxTTL, and arrives just after SetMaxTTL. It must not undo the
+// A delayed catch-up request carries the old MaxTTL, and arrives just after SetMaxTTL. It must not undo the
 // change.
 func TestLateCatchUpKeepsTheNewMaxTTL(t *testing.T) {
 	t.Parallel()

@@ -103,11 +103,11 @@ func (r *eventRecorder) clockFallbacks() int {
 func TestTokensRiseOverRestarts(t *testing.T) {
 	runInBubbleAndOnServers(t, func(t *fixture) {
 		var recorder eventRecorder
-		settled := recorder.observer(redlock.NodeSettled)
+		observeCatchUps := recorder.observer(redlock.NodeSettled)
 		shortQuarantine := redlock.WithMinQuarantine(time.Second)
 		lockers := []*redlock.Locker{ // Two of the Lockers have clocks that are off by hours.
-			t.newLocker(time.Second, settled), t.skewedLocker(time.Second, -3*time.Hour, settled, shortQuarantine),
-			t.newLocker(time.Second, settled), t.skewedLocker(time.Second, 5*time.Hour, settled, shortQuarantine),
+			t.newLocker(time.Second, observeCatchUps), t.skewedLocker(time.Second, -3*time.Hour, observeCatchUps, shortQuarantine),
+			t.newLocker(time.Second, observeCatchUps), t.skewedLocker(time.Second, 5*time.Hour, observeCatchUps, shortQuarantine),
 		}
 		wanted := 50
 		hold := 25 * time.Millisecond // The test lasts for two quarantines, however many locks are taken meanwhile.

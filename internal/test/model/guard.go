@@ -244,8 +244,8 @@ func (s *Server) mark(rules *node.Rules) any {
 	return s.withPlaceholderFlag(mark)
 }
 
-// settle completes a catch-up. If the quarantine is over, it sets the token floor and lets the server vote.
-func (s *Server) settle(rules *node.Rules, req protocol.Settle) any {
+// catchUp completes a catch-up. If the quarantine is over, it sets the token floor and lets the server vote.
+func (s *Server) catchUp(rules *node.Rules, req protocol.CatchUp) any {
 	ep := &s.Data.epoch
 	surveyed := int64(req.SurveyedAt)
 	clock := cmp.Or(int64(req.ClientUnixMillis), s.nowMillis())

@@ -397,7 +397,7 @@ func randomRequest(r *rand.Rand, guard bool) node.Request {
 	case 13:
 		req = node.Request{Op: node.Mark}
 	case 14:
-		req = protocol.Settle{
+		req = protocol.CatchUp{
 			Floor:            req.Token,
 			SurveyedAt:       now - uint64(r.IntN(2))*5_000_000,
 			ClientUnixMillis: uint64(time.Now().UnixMilli()),

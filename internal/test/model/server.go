@@ -179,7 +179,7 @@ func (s *Server) Answer(rules *node.Rules, req *node.Request) any {
 	case node.Mark:
 		return s.mark(rules)
 	case node.Settle:
-		return s.settle(rules, protocol.SettleOf(req))
+		return s.catchUp(rules, protocol.CatchUpOf(req))
 	case node.Survey:
 		return s.survey(rules)
 	case node.SetMaxTTL:

@@ -210,9 +210,9 @@ func provesVoting(req *protocol.Request, vote quorum.Vote) bool {
 		return vote != quorum.Unknown
 	case protocol.OpMark, protocol.OpCheckWrite:
 		return vote == quorum.Granted
-	case protocol.OpSettle:
+	case protocol.OpCatchUp:
 		// A probe is granted while the copy of the long locks is still to come, and that may fail.
-		return vote == quorum.Granted && protocol.SettleOf(req).LongLockStep != protocol.ProbeBeforeCopy
+		return vote == quorum.Granted && protocol.CatchUpOf(req).LongLockStep != protocol.ProbeBeforeCopy
 	}
 	return false
 }

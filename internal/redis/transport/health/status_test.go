@@ -31,7 +31,7 @@ func TestRepeatedReplicaErrorIsReportedOnce(t *testing.T) {
 	}
 }
 
-// A granted Settle normally completes a node's catch-up, and is reported as recovery (nil). With ProbeBeforeCopy it
+// A granted CatchUp normally completes a node's catch-up, and is reported as recovery (nil). With ProbeBeforeCopy it
 // only asks whether the node is ready for long locks to be copied, so the node still does not vote.
 func TestProbeBeforeACopyDoesNotEndTheQuarantine(t *testing.T) {
 	var reports []error
@@ -39,13 +39,13 @@ func TestProbeBeforeACopyDoesNotEndTheQuarantine(t *testing.T) {
 	granted := protocol.Reply{Vote: quorum.Granted}
 	r.RecordCheck(nodeerror.ErrNoValidEpoch, time.Now())
 
-	probe := protocol.Settle{LongLockTTL: time.Hour, LongLockStep: protocol.ProbeBeforeCopy}.Request()
+	probe := protocol.CatchUp{LongLockTTL: time.Hour, LongLockStep: protocol.ProbeBeforeCopy}.Request()
 	r.RecordReply(&probe, &granted, time.Now())
 	if want := []error{nodeerror.ErrDataLost}; !slices.Equal(reports, want) {
 		t.Errorf("after the probe: got %v, want %v", reports, want)
 	}
-	settle := protocol.Settle{}.Request()
-	r.RecordReply(&settle, &granted, time.Now())
+	catchUp := protocol.CatchUp{}.Request()
+	r.RecordReply(&catchUp, &granted, time.Now())
 	if want := []error{nodeerror.ErrDataLost, nil}; !slices.Equal(reports, want) {
 		t.Errorf("after the catch-up: got %v, want %v", reports, want)
 	}
@@ -82,7 +82,7 @@ func statusEvents(r *StatusReporter) map[string]func() {
 		"extend":               reply(protocol.OpExtend, quorum.Granted, nil),
 		"mark":                 reply(protocol.OpMark, quorum.Granted, nil),
 		"mark-refused":         reply(protocol.OpMark, quorum.Refused, nil),
-		"settle-refused":       reply(protocol.OpSettle, quorum.Refused, nil),
+		"catchup-refused":      reply(protocol.OpCatchUp, quorum.Refused, nil),
 	}
 }
 
@@ -98,7 +98,7 @@ func TestOnlyChangesOfTheStatusAreReported(t *testing.T) {
 		"acquire-quarantine acquire-quarantine check-quarantine":                    "quarantine",
 		"acquire-evicts acquire acquire":                                            "down votes",
 		"check-quarantine acquire-replica acquire-quarantine":                       "quarantine replica quarantine",
-		"check-quarantine extend mark-refused settle-refused":                       "quarantine",
+		"check-quarantine extend mark-refused catchup-refused":                      "quarantine",
 		"check-quarantine acquire-out-of-space check-behind batch":                  "quarantine",
 		"check-quarantine mark":                                                     "quarantine votes",
 		"acquire-replica acquire":                                                   "replica votes",

@@ -141,8 +141,8 @@ func (g *guard) recordEpochAndMaxTTLLocked(req *protocol.Request, reply *protoco
 		if reply.Err == nil {
 			g.epochs.RecordStatus(g.member, protocol.EpochStatusOf(reply))
 		}
-	case protocol.OpSettle:
-		if reply.Vote == quorum.Granted && protocol.SettleOf(req).LongLockStep != protocol.ProbeBeforeCopy {
+	case protocol.OpCatchUp:
+		if reply.Vote == quorum.Granted && protocol.CatchUpOf(req).LongLockStep != protocol.ProbeBeforeCopy {
 			g.epochs.RecordCatchUp(g.member)
 		}
 	case protocol.OpAcquire, protocol.OpAcquireAll:

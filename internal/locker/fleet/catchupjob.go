@@ -29,7 +29,7 @@ const (
 
 // restoreVoteAfterQuarantine lets node i catch up after its quarantine, so that it votes again. It sends the node
 // three things: a floor that its tokens must exceed, the MaxTTL, and the length of its quarantine. If the quarantine
-// turns out not to be over yet, a later job finishes the work. If there are long locks, settle copies them first.
+// turns out not to be over yet, a later job finishes the work. If there are long locks, sendCatchUp copies them first.
 //
 // Normally the floor is at least the highest counter of the other nodes. Their counters are read after the
 // quarantine has ended, or else a token could repeat. They must be read from so many voting nodes that every
@@ -42,7 +42,7 @@ const (
 //
 // With ignoreSilentNodes the long locks come from the nodes that answer, however few; see EndWaitsForSilentNodes. The
 // result is true if this call has let the node vote.
-func (a *Admin) restoreVoteAfterQuarantine(i int, ignoreSilentNodes bool) (settled bool) {
+func (a *Admin) restoreVoteAfterQuarantine(i int, ignoreSilentNodes bool) (caughtUp bool) {
 	began := time.Now()
 	answerDeadline := began.Add(4 * a.group.Settings.NodeTimeout)
 	placeholderWaitLeft := a.group.Settings.NodeTimeout
@@ -57,9 +57,9 @@ func (a *Admin) restoreVoteAfterQuarantine(i int, ignoreSilentNodes bool) (settl
 		}
 		waitsForAnswers := plan.tooFewVoters && !plan.allAnswered && time.Now().Before(answerDeadline)
 		if !waitsForAnswers || ignoreSilentNodes {
-			vote, retry := a.settle(i, plan)
+			vote, retry := a.sendCatchUp(i, plan)
 			if vote == quorum.Granted {
-				a.observeFloorAndEmitSettled(i, plan)
+				a.observeFloorAndReportCatchUp(i, plan)
 				return true
 			}
 			// The node cannot be reached, or it has refused because it is in quarantine again.
@@ -81,10 +81,10 @@ func (a *Admin) restoreVoteAfterQuarantine(i int, ignoreSilentNodes bool) (settl
 	}
 }
 
-// catchUpPlan is the Settle request that lets a node vote again, with facts about the other nodes' replies that
+// catchUpPlan is the CatchUp request that lets a node vote again, with facts about the other nodes' replies that
 // it was computed from.
 type catchUpPlan struct {
-	request protocol.Settle
+	request protocol.CatchUp
 
 	// voters is the number of other nodes that vote and have reported their counters.
 	voters int
@@ -113,7 +113,7 @@ type catchUpPlan struct {
 	marks []protocol.MarkReply
 }
 
-// planCatchUp queries all nodes, and computes the Settle request that lets node i vote again. It returns false
+// planCatchUp queries all nodes, and computes the CatchUp request that lets node i vote again. It returns false
 // if this client should not send one.
 func (a *Admin) planCatchUp(i int) (catchUpPlan, bool) {
 	surveyReply := a.askNode(i, protocol.Survey{Pattern: "*"}.Request())
@@ -133,7 +133,7 @@ func (a *Admin) planCatchUp(i int) (catchUpPlan, bool) {
 		answering:    append(others.answered, i),
 	}
 	latestClock := max(others.latestClock, survey.Now)
-	req := protocol.Settle{
+	req := protocol.CatchUp{
 		Floor:            max(others.highestCounter, latestClock),
 		SurveyedAt:       survey.Now,
 		SurveyedMaxTTL:   survey.MaxTTL,
@@ -183,9 +183,9 @@ func (a *Admin) looksNew(markReplies []protocol.MarkReply) bool {
 // requiredVoters returns the smallest number of nodes that is sure to share a node with every majority.
 func (a *Admin) requiredVoters() int { return a.group.Size() - a.group.Majority() + 1 }
 
-// observeFloorAndEmitSettled runs when node i votes again. It makes this Locker propose only tokens above the node's
+// observeFloorAndReportCatchUp runs when node i votes again. It makes this Locker propose only tokens above the node's
 // new lower bound, and emits NodeSettled.
-func (a *Admin) observeFloorAndEmitSettled(i int, plan catchUpPlan) {
+func (a *Admin) observeFloorAndReportCatchUp(i int, plan catchUpPlan) {
 	floor := plan.request.Floor
 	a.tokens.Observe(floor)
 	e := event.Event{Kind: event.NodeSettled, Node: a.group.Nodes[i].Addr(), Token: floor}

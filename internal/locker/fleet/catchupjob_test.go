@@ -16,7 +16,7 @@ import (
 )
 
 // In these tests node 0 catches up after its quarantine. The Admin reads the other nodes, and then sends node 0 a
-// Settle request with a floor for its fencing tokens and the TTL limits.
+// CatchUp request with a floor for its fencing tokens and the TTL limits.
 
 var behind = node.Reply{Vote: quorum.Unknown, Sent: true, Behind: true, Err: nodeerror.ErrCatchingUp}
 
@@ -26,18 +26,18 @@ func newFleetWithNodeBehind(size int) *stubFleet {
 	return f
 }
 
-// settleCase is a state of the fleet, and the Settle that follows from it.
-type settleCase struct {
+// catchUpCase is a state of the fleet, and the CatchUp that follows from it.
+type catchUpCase struct {
 	size   int
 	change func(nodes []*stubNode)
-	// delay is the time until the Settle is sent, and floorAhead how far its floor is ahead of that time.
+	// delay is the time until the CatchUp is sent, and floorAhead how far its floor is ahead of that time.
 	delay, floorAhead     time.Duration
 	maxTTL, minQuarantine time.Duration
 	// warning is a part of the error of NodeSettled, or empty if there is none.
 	warning string
 }
 
-var settleCases = map[string]settleCase{
+var catchUpCases = map[string]catchUpCase{
 	"the highest counter of the voters": {
 		size: 3, change: func(n []*stubNode) { n[1].mark.HighestCounter = microsFromNow(time.Second) },
 		floorAhead: time.Second, maxTTL: quarantine, minQuarantine: quarantine,
@@ -83,18 +83,18 @@ var settleCases = map[string]settleCase{
 	},
 }
 
-// Node 0 has finished its quarantine. The catch-up reads the other nodes, and sends node 0 one Settle request, which
+// Node 0 has finished its quarantine. The catch-up reads the other nodes, and sends node 0 one CatchUp request, which
 // lets it vote again. Each case sets the nodes' counters, clocks or TTLs, and gives the fencing token floor and the TTL
 // limits that the request must carry.
-func TestCatchUpDerivesSettleRequestFromOtherNodes(t *testing.T) {
-	for name, c := range settleCases {
+func TestCatchUpDerivesItsRequestFromOtherNodes(t *testing.T) {
+	for name, c := range catchUpCases {
 		runInVirtualTime(t, name, func(t *testing.T) {
 			f := newFleetWithNodeBehind(c.size)
 			c.change(f.nodes)
 			began := time.Now()
 			<-f.CatchUp(0)
 			require.Equal(t, "delay", time.Since(began), c.delay)
-			wanted := protocol.Settle{
+			wanted := protocol.CatchUp{
 				Floor:            microsFromNow(c.floorAhead),
 				SurveyedAt:       microsFromNow(0),
 				SurveyedMaxTTL:   quarantine,
@@ -105,8 +105,8 @@ func TestCatchUpDerivesSettleRequestFromOtherNodes(t *testing.T) {
 			if c.warning != "" {
 				wanted.Grace = extraWaitIfTooFewVoters
 			}
-			require.Equal(t, "settles", f.countReceived(protocol.OpSettle), 1)
-			require.Equal(t, "settle", protocol.SettleOf(&f.nodes[0].received(protocol.OpSettle)[0]), wanted)
+			require.Equal(t, "catch-up requests", f.countReceived(protocol.OpCatchUp), 1)
+			require.Equal(t, "request", protocol.CatchUpOf(&f.nodes[0].received(protocol.OpCatchUp)[0]), wanted)
 			require.Equal(t, "next proposal", f.tokens.Propose(), wanted.Floor+1)
 			require.Equal(t, "events", len(f.events), 1)
 			e := f.events[0]
@@ -117,34 +117,34 @@ func TestCatchUpDerivesSettleRequestFromOtherNodes(t *testing.T) {
 	}
 }
 
-// settles counts the Settle requests, which ask node 0 to vote again. If too few other nodes vote, a refused Settle is
-// retried for an extra period (the grace).
+// requests counts the CatchUp requests, which ask node 0 to vote again. If too few other nodes vote, a refused CatchUp
+// is retried for an extra period (the grace).
 func TestCatchUpThatCannotSucceedEndsInTime(t *testing.T) {
 	refuseWithTooFewVoters := func(f *stubFleet) {
-		f.nodes[0].replyByOp[protocol.OpSettle] = refused
+		f.nodes[0].replyByOp[protocol.OpCatchUp] = refused
 		f.nodes[1].endQuarantine()
 	}
 	for name, c := range map[string]struct {
-		change  func(f *stubFleet)
-		settles int
-		lasts   time.Duration
+		change   func(f *stubFleet)
+		requests int
+		lasts    time.Duration
 	}{
 		"the node is unresponsive": {func(f *stubFleet) { f.nodes[0].failure = &timedOut }, 0, 0},
-		"the quarantine continues": {func(f *stubFleet) { f.nodes[0].replyByOp[protocol.OpSettle] = refused }, 1, 0},
+		"the quarantine continues": {func(f *stubFleet) { f.nodes[0].replyByOp[protocol.OpCatchUp] = refused }, 1, 0},
 		"the quarantine continues, with long locks": {func(f *stubFleet) {
-			f.nodes[0].replyByOp[protocol.OpSettle] = refused
+			f.nodes[0].replyByOp[protocol.OpCatchUp] = refused
 			f.nodes[1].addLongLock("k", time.Hour)
 		}, 1, 0},
-		"the Settle after a copy is refused": {func(f *stubFleet) {
+		"the catch-up request after a copy is refused": {func(f *stubFleet) {
 			f.nodes[1].addLongLock("k", time.Hour)
 			f.beforeReply = func(n *stubNode, req node.Request) {
 				if req.Op == protocol.OpCopyLongLocks {
-					n.replyByOp[protocol.OpSettle] = refused
+					n.replyByOp[protocol.OpCatchUp] = refused
 				}
 			}
 		}, 2, 0},
-		"the Settle is lost": {func(f *stubFleet) {
-			f.nodes[0].replyByOp[protocol.OpSettle] = timedOut
+		"the catch-up request is lost": {func(f *stubFleet) {
+			f.nodes[0].replyByOp[protocol.OpCatchUp] = timedOut
 			f.nodes[1].endQuarantine()
 		}, 1, 0},
 		"another client came first": {func(f *stubFleet) {
@@ -169,13 +169,13 @@ func TestCatchUpThatCannotSucceedEndsInTime(t *testing.T) {
 			f.CatchUp(0)
 			f.Wait()
 			require.Equal(t, "time taken", time.Since(began), c.lasts)
-			require.Equal(t, "settles", f.countReceived(protocol.OpSettle), c.settles)
+			require.Equal(t, "catch-up requests", f.countReceived(protocol.OpCatchUp), c.requests)
 			require.Equal(t, "events", len(f.events), 0)
 		})
 	}
 }
 
-// One job sends the node two requests: a Survey to read its state, and a Settle to let it vote. A call after the job
+// One job sends the node two requests: a Survey to read its state, and a CatchUp to let it vote. A call after the job
 // has finished starts a new one.
 func TestConcurrentCatchUpsOfANodeShareOneJob(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -185,16 +185,16 @@ func TestConcurrentCatchUpsOfANodeShareOneJob(t *testing.T) {
 		f.Wait()
 		require.Equal(t, "requests to the node", len(f.nodes[0].requests), 2)
 		<-f.CatchUp(0)
-		require.Equal(t, "settles", f.countReceived(protocol.OpSettle), 2)
+		require.Equal(t, "catch-up requests", f.countReceived(protocol.OpCatchUp), 2)
 	})
 }
 
 func TestAttemptIsRepeatedOnlyIfCatchingUpBringsAMajority(t *testing.T) {
 	abstains := func(err error) node.Reply { return node.Reply{Vote: quorum.Unknown, Err: err} }
 	for name, c := range map[string]struct {
-		replies []node.Reply
-		repeats bool
-		settles int
+		replies  []node.Reply
+		repeats  bool
+		requests int
 	}{
 		"a node is behind":         {[]node.Reply{behind, granted, timedOut}, true, 1},
 		"a node was not asked":     {[]node.Reply{behind, abstains(node.ErrWithdrawn), refused}, true, 1},
@@ -207,7 +207,7 @@ func TestAttemptIsRepeatedOnlyIfCatchingUpBringsAMajority(t *testing.T) {
 		runInVirtualTime(t, name, func(t *testing.T) {
 			f := newFleetWithNodeBehind(3)
 			require.Equal(t, "repeats", f.AwaitCatchUp(t.Context(), f.group.TallyOf(c.replies), nil), c.repeats)
-			require.Equal(t, "settles", f.countReceived(protocol.OpSettle), c.settles)
+			require.Equal(t, "catch-up requests", f.countReceived(protocol.OpCatchUp), c.requests)
 		})
 	}
 }
@@ -242,9 +242,9 @@ func TestPersistentWaitForLongLocksIsExplainedOnce(t *testing.T) {
 			f := newFleetWithNodeBehind(3)
 			f.nodes[1].addLongLock("k", time.Hour)
 			f.beforeReply = func(n *stubNode, req node.Request) {
-				n.replyByOp[protocol.OpSettle] = granted
-				if protocol.SettleOf(&req).LongLockStep == protocol.WaitOutLongLocks {
-					n.replyByOp[protocol.OpSettle] = refused
+				n.replyByOp[protocol.OpCatchUp] = granted
+				if protocol.CatchUpOf(&req).LongLockStep == protocol.WaitOutLongLocks {
+					n.replyByOp[protocol.OpCatchUp] = refused
 				}
 			}
 			c.change(f.nodes)
@@ -267,15 +267,15 @@ func TestCatchUpRetriesLessOftenWhenMoreNodesAreBehind(t *testing.T) {
 			for _, n := range f.nodes {
 				n.endQuarantine()
 			}
-			f.nodes[0].replyByOp[protocol.OpSettle] = refused
-			var settledAt []time.Time
+			f.nodes[0].replyByOp[protocol.OpCatchUp] = refused
+			var sentAt []time.Time
 			f.beforeReply = func(_ *stubNode, req node.Request) {
-				if req.Op == protocol.OpSettle {
-					settledAt = append(settledAt, time.Now())
+				if req.Op == protocol.OpCatchUp {
+					sentAt = append(sentAt, time.Now())
 				}
 			}
 			<-f.CatchUp(0)
-			require.Equal(t, "pause", settledAt[1].Sub(settledAt[0]), wantPause)
+			require.Equal(t, "pause", sentAt[1].Sub(sentAt[0]), wantPause)
 		})
 	}
 }
