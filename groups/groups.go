@@ -271,9 +271,9 @@ func nameGroup(err error, index, count int) error {
 // newLayoutCheck returns the function that other groups use to verify the group count with group 0. The function keeps
 // group 0's Locker reachable, because an application may retain only the Locker of another group.
 func newLayoutCheck(group0 *redlock.Locker) func(context.Context, time.Duration) error {
-	return func(ctx context.Context, patience time.Duration) error {
+	return func(ctx context.Context, stallTimeout time.Duration) error {
 		defer runtime.KeepAlive(group0)
-		return acquirerOf(group0).Fleet.ConfirmLayout(ctx, patience)
+		return acquirerOf(group0).Fleet.ConfirmLayout(ctx, stallTimeout)
 	}
 }
 

@@ -227,12 +227,12 @@ func (s *Stage) lockModeOf(name string) workload.How {
 // Recover acquires the named lock within bound, releases it, and records the result. For a semaphore, it acquires all
 // permits before releasing any. Failures are not recorded if ctx has been cancelled.
 func Recover(ctx context.Context, locker workload.Locker, name string, how workload.How, bound time.Duration, log workload.Sink) {
-	patience, stop := context.WithTimeout(ctx, bound)
+	waitCtx, stop := context.WithTimeout(ctx, bound)
 	defer stop()
 	r := history.Record{Kind: history.Recover, Name: name, Call: log.Now(), Outcome: history.OK, Mode: how.Mode, Permits: how.Permits}
 	var held []workload.Held
 	for len(held) < max(how.Permits, 1) && r.Outcome == history.OK {
-		if lock, err := locker.Lock(patience, name, how); err != nil {
+		if lock, err := locker.Lock(waitCtx, name, how); err != nil {
 			r.Outcome = history.Fail
 			r.Text = err.Error()
 			r.Token = 0
@@ -280,8 +280,8 @@ func (s *Stage) findLeftovers(ctx context.Context, names []string, longTTL time.
 			}
 			// The second attempt gives up while its requests are in flight. The nodes still grant the lock, so the
 			// library has to roll it back.
-			for _, patience := range []time.Duration{s.Plan.TTL, s.Plan.TTL / 5000 * time.Duration(i+1)} {
-				bound, stop := context.WithTimeout(ctx, patience)
+			for _, timeout := range []time.Duration{s.Plan.TTL, s.Plan.TTL / 5000 * time.Duration(i+1)} {
+				bound, stop := context.WithTimeout(ctx, timeout)
 				if lock, err := s.Fresh.Lock(bound, name, s.lockModeOf(name)); err == nil {
 					_ = lock.Unlock(ctx)
 				}

@@ -14,17 +14,17 @@ func (c *Client) holdOnce(ctx context.Context) {
 		return
 	}
 	Idle(ctx, c.Hold)
-	c.Free(impatientLock{lock, c.Patience}, r)
+	c.Free(lockWithUnlockTimeout{lock, c.Patience}, r)
 }
 
-// impatientLock is a lock whose Unlock has a short timeout. With the usual timeout, a release that is sent during a
-// partition would be retried until the partition heals, so it would never be lost.
-type impatientLock struct {
+// lockWithUnlockTimeout is a lock whose Unlock has a short timeout. With the usual timeout, a release that is sent
+// during a partition would be retried until the partition heals, so it would never be lost.
+type lockWithUnlockTimeout struct {
 	Held
 	timeout time.Duration
 }
 
-func (l impatientLock) Unlock(ctx context.Context) error {
+func (l lockWithUnlockTimeout) Unlock(ctx context.Context) error {
 	ctx, stop := context.WithTimeout(ctx, l.timeout)
 	defer stop()
 	return l.Held.Unlock(ctx)

@@ -44,9 +44,9 @@ func (c *call) waitTimeout() <-chan time.Time {
 	return time.After(c.waitLeft())
 }
 
-// patienceLeft returns how long the option Wait lets a request wait for a silent node beyond the node timeout (R7). A
-// call such as TryLock does not wait for a holder, but it does wait for the nodes' answer.
-func (c *call) patienceLeft() time.Duration {
+// stallTimeoutLeft returns how long the option Wait lets a request wait for a silent node beyond the node timeout (R7).
+// A call such as TryLock does not wait for a holder, but it does wait for the nodes' answer.
+func (c *call) stallTimeoutLeft() time.Duration {
 	switch {
 	case !c.options.IsTry():
 		return c.waitLeft()
@@ -60,7 +60,7 @@ func (c *call) patienceLeft() time.Duration {
 // non-blocking call gives an unresponsive node one node timeout for its vote, and another for the release.
 func (c *call) rollBackTimeout() <-chan time.Time {
 	if c.options.SilentNodeWait > 0 {
-		return time.After(max(c.patienceLeft(), 2*c.settings().NodeTimeout))
+		return time.After(max(c.stallTimeoutLeft(), 2*c.settings().NodeTimeout))
 	}
 	return c.waitTimeout()
 }

@@ -11,7 +11,7 @@ import (
 // confirmGroupCount is fleet.Admin.ConfirmGroupCount for an attempt. While group 0 has no majority, the error is a
 // Refusal, so that a call that may wait tries again.
 func (c *call) confirmGroupCount() error {
-	err := c.Fleet.ConfirmGroupCount(c.ctx, c.patienceLeft())
+	err := c.Fleet.ConfirmGroupCount(c.ctx, c.stallTimeoutLeft())
 	if errors.Is(err, errs.ErrNoQuorum) {
 		return &claim.Refusal{Err: err, FreeIn: settings.Forever}
 	}

@@ -49,14 +49,14 @@ func asTryLock(options settings.Lock) settings.Lock {
 	return options
 }
 
-// patience is how much longer a request may wait for unresponsive nodes, and pause is the longest delay before the next
-// attempt.
+// stallTimeout is how much longer a request may wait for unresponsive nodes, and pause is the longest delay before the
+// next attempt.
 func TestTimeLimitsOneSecondIntoACall(t *testing.T) {
 	const forever = settings.Forever
 	tests := []struct {
-		name            string
-		options         settings.Lock
-		patience, pause time.Duration
+		name                string
+		options             settings.Lock
+		stallTimeout, pause time.Duration
 	}{
 		{"no limit", settings.Lock{}, forever, forever},
 		{"a Wait", withWait(5 * second), 4 * second, 4 * second},
@@ -71,8 +71,9 @@ func TestTimeLimitsOneSecondIntoACall(t *testing.T) {
 		for _, test := range tests {
 			c := callWith(test.options)
 			time.Sleep(second)
-			if patience, pause := c.patienceLeft(), c.longestPause(); patience != test.patience || pause != test.pause {
-				t.Errorf("%s: the patience is %v and the longest pause %v, want %v and %v", test.name, patience, pause, test.patience, test.pause)
+			if stallTimeout, pause := c.stallTimeoutLeft(), c.longestPause(); stallTimeout != test.stallTimeout || pause != test.pause {
+				t.Errorf("%s: the stall timeout is %v and the longest pause %v, want %v and %v",
+					test.name, stallTimeout, pause, test.stallTimeout, test.pause)
 			}
 		}
 	})

@@ -108,7 +108,7 @@ func (c *call) listPage(firstSlot, wanted int) (slotListing, error) {
 	slots := c.semaphore.slots
 	b := c.Group.NewGather(protocol.Slots{Family: slots.Family, SlotCount: slots.Permits, FirstSlot: firstSlot}.Request())
 	b.HoldAdmission()
-	b.LimitPatience(c.patienceLeft())
+	b.LimitStallTimeout(c.stallTimeoutLeft())
 	// A node without free slots refuses, so the round can be lost while the listing still needs replies. The requests
 	// must neither time out early nor be withdrawn then, or a full semaphore would be reported as a missing quorum.
 	b.WaitForMajority()

@@ -29,7 +29,7 @@ func (n fullNode) replyTo(req *node.Request) node.Reply {
 		return failure(node.ErrWithdrawn)
 	default:
 	}
-	if n.delay > nodeTimeout && !protocol.PatienceOf(req).Lasts() {
+	if n.delay > nodeTimeout && !protocol.StallTimeoutOf(req).Lasts() {
 		return failure(node.ErrTimeout)
 	}
 	return node.Reply{Vote: quorum.Refused}

@@ -37,9 +37,9 @@ func (a *Acquirer) Ready(ctx context.Context) error {
 	return lastResult
 }
 
-// probe asks the nodes once to lock a random, unused name, and releases it again. It returns their replies. patience
-// limits the wait for silent nodes.
-func (a *Acquirer) probe(ctx context.Context, patience time.Duration) (broadcast.Tally, error) {
+// probe asks the nodes once to lock a random, unused name, and releases it again. It returns their replies.
+// stallTimeout limits the wait for silent nodes.
+func (a *Acquirer) probe(ctx context.Context, stallTimeout time.Duration) (broadcast.Tally, error) {
 	if err := a.Group.CheckOpen(ctx); err != nil {
 		return broadcast.Tally{}, err
 	}
@@ -55,7 +55,7 @@ func (a *Acquirer) probe(ctx context.Context, patience time.Duration) (broadcast
 	}
 	defer c.Release(nil)
 	bid := a.Claims.NewBid(c.FirstRequest(), a.Group.Clock.Now(), []*claim.Claim{c})
-	bid.LimitPatience(patience)
+	bid.LimitStallTimeout(stallTimeout)
 	bid.Send()
 	err := a.Group.Await(ctx, bid.Decided())
 	return bid.Tally(), err

@@ -47,7 +47,7 @@ func (a *Acquirer) Resume(ctx context.Context, name, value string, options setti
 func (c *call) releaseReplacedValue(oldValue string) *broadcast.Broadcast {
 	req := protocol.Release{Key: c.targets[0].key, Value: oldValue, RepeatFor: c.options.TTL}.Request()
 	release := c.Group.NewGather(req)
-	release.LimitPatience(c.patienceLeft())
+	release.LimitStallTimeout(c.stallTimeoutLeft())
 	release.Send()
 	return release
 }

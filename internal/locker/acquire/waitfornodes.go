@@ -119,7 +119,7 @@ func (c *call) probeForQuarantine() error {
 	if err := c.confirmGroupCount(); err != nil {
 		return err
 	}
-	t, err := c.probe(c.ctx, c.patienceLeft())
+	t, err := c.probe(c.ctx, c.stallTimeoutLeft())
 	switch {
 	case err != nil:
 		return err

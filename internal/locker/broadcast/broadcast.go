@@ -12,7 +12,7 @@ import (
 
 // Broadcast is one request to all nodes, together with their replies.
 //
-// The methods TrackCompletion, HoldAdmission, DropPlainGrants, ExcuseDataLoss, IgnoreDataLoss, LimitPatience,
+// The methods TrackCompletion, HoldAdmission, DropPlainGrants, ExcuseDataLoss, IgnoreDataLoss, LimitStallTimeout,
 // WaitForMajority and SenderWillWait configure the broadcast. They must be called before it is sent.
 type Broadcast struct {
 	// Request is what each node gets. It must not change once it is sent, because the nodes share it.
@@ -44,8 +44,8 @@ type Broadcast struct {
 	// waitsForMajority is set by WaitForMajority.
 	waitsForMajority bool
 
-	// patience lets the requests wait for silent nodes until a majority has voted, or the outcome is known (R7).
-	patience protocol.Patience
+	// stallTimeout lets the requests wait for silent nodes until a majority has voted, or the outcome is known (R7).
+	stallTimeout protocol.StallTimeout
 
 	// mu guards the fields below. A broadcast about a lock shares the mutex of that lock's claim.Claim.
 	mu    *sync.Mutex
@@ -76,8 +76,8 @@ func (b *Broadcast) Init(g *Group, req node.Request, start time.Time, mu *sync.M
 	b.decided = make(chan struct{})
 	b.Request.Decided = b.decided
 	if s := g.Settings; s.StallTimeout > 0 {
-		b.patience.Limit = min(s.StallTimeout, s.LongestStall(req.TTL))
-		protocol.SetPatience(&b.Request, &b.patience)
+		b.stallTimeout.Limit = min(s.StallTimeout, s.LongestStall(req.TTL))
+		protocol.SetStallTimeout(&b.Request, &b.stallTimeout)
 	}
 	b.mu = mu
 	b.lacksVotes = true
@@ -122,18 +122,19 @@ func (b *Broadcast) ExcuseDataLoss() { b.excusesDataLoss = true }
 // IgnoreDataLoss goes further than ExcuseDataLoss: those refusals count as if the nodes had not answered.
 func (b *Broadcast) IgnoreDataLoss() { b.ignoresDataLoss = true }
 
-// LimitPatience keeps the requests from waiting longer than limit for a silent node. They still get the node timeout.
-func (b *Broadcast) LimitPatience(limit time.Duration) {
-	b.patience.Limit = min(b.patience.Limit, limit)
+// LimitStallTimeout keeps the requests from waiting longer than limit for a silent node. They still get the node
+// timeout.
+func (b *Broadcast) LimitStallTimeout(limit time.Duration) {
+	b.stallTimeout.Limit = min(b.stallTimeout.Limit, limit)
 }
 
 // WaitForMajority makes the requests wait out a stall until a majority has voted or no longer can, even if the round is
 // already lost. It is for a sender that needs a majority of replies, whether they are grants or refusals.
 func (b *Broadcast) WaitForMajority() { b.waitsForMajority = true }
 
-// Patience returns what lets the requests outlast the node timeout. A request that is sent in place of b.Request needs
-// it too. A sender that no longer waits for the outcome may end it.
-func (b *Broadcast) Patience() *protocol.Patience { return &b.patience }
+// StallTimeout returns the timeout that lets the requests outlast the node timeout. A request that is sent in place of
+// b.Request needs it too. A sender that no longer waits for the outcome may end it.
+func (b *Broadcast) StallTimeout() *protocol.StallTimeout { return &b.stallTimeout }
 
 // SenderWillWait says that the goroutine which sends the broadcast will wait for its decision next. Sending may then
 // block for a few milliseconds; see Group.SendsDirectly.
@@ -270,7 +271,7 @@ func (b *Broadcast) RecordLocked(i int, reply *node.Reply, now func() time.Time)
 	}
 	if b.lacksVotes && !b.needsMoreVotesLocked() {
 		b.lacksVotes = false
-		b.patience.End()
+		b.stallTimeout.End()
 		if b.majorityVoted != nil {
 			close(b.majorityVoted)
 		}

@@ -94,6 +94,6 @@ func TestWaitForMajorityOutlastsALostRound(t *testing.T) {
 		b := newBroadcast(node.Slots, len(test.replies))
 		b.WaitForMajority()
 		recordReplies(b, test.replies)
-		require.Equal(t, name, b.Patience().Lasts(), test.wantWaits)
+		require.Equal(t, name, b.StallTimeout().Lasts(), test.wantWaits)
 	}
 }

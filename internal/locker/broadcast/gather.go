@@ -18,11 +18,11 @@ func (g *Group) Gather(ctx context.Context, req node.Request) (Tally, error) {
 	return t, errs.OrGaveUp(ctx, err, nil)
 }
 
-// GatherWithin is like Gather, but limits the wait for silent nodes; see LimitPatience. The error is ErrClosed or
+// GatherWithin is like Gather, but limits the wait for silent nodes; see LimitStallTimeout. The error is ErrClosed or
 // ctx.Err().
-func (g *Group) GatherWithin(ctx context.Context, req node.Request, patience time.Duration) (Tally, error) {
+func (g *Group) GatherWithin(ctx context.Context, req node.Request, stallTimeout time.Duration) (Tally, error) {
 	b := g.NewGather(req)
-	b.LimitPatience(patience)
+	b.LimitStallTimeout(stallTimeout)
 	err := g.CheckOpen(ctx)
 	if err == nil {
 		// A node may drop a queued request once Request.Decided is closed. Gather wants every reply, so it allows
@@ -63,7 +63,7 @@ func (g *Group) gatherWith(ctx context.Context, requestFor func(i int) node.Requ
 	repliedAt := make([]time.Time, g.Size())
 	for i, n := range g.Nodes {
 		req := requestFor(i)
-		protocol.SetPatience(&req, b.Patience())
+		protocol.SetStallTimeout(&req, b.StallTimeout())
 		if req.Op == protocol.OpScan {
 			// A listing needs only a majority. Once a majority has sent its last page, a node that has
 			// fallen behind may drop the Scan, so that it does not delay the caller.

@@ -103,7 +103,7 @@ func pageAfter(req node.Request) node.Reply {
 func TestGatherPagesJoinsAllPages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		group := groupOf(1, func(_ int, req node.Request, done func(node.Reply)) {
-			require.Equal(t, "a page waits out a stall", protocol.PatienceOf(&req).Lasts(), true)
+			require.Equal(t, "a page waits out a stall", protocol.StallTimeoutOf(&req).Lasts(), true)
 			done(pageAfter(req))
 		})
 		tally, err := group.GatherPages(t.Context(), scanRequest)

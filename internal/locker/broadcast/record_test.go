@@ -30,7 +30,7 @@ func TestBroadcastSignals(t *testing.T) {
 		b.TrackCompletion(make(chan struct{}))
 		recordReplies(b, row.replies)
 		require.Equal(t, title+": MajorityVoted", isClosed(requestedEarly), row.majorityVoted)
-		require.Equal(t, title+": the requests wait out a stall", protocol.PatienceOf(&b.Request).Lasts(), !row.majorityVoted)
+		require.Equal(t, title+": the requests wait out a stall", protocol.StallTimeoutOf(&b.Request).Lasts(), !row.majorityVoted)
 		require.Equal(t, title+": Decided", isClosed(b.Decided()), row.decided)
 		require.Equal(t, title+": the nodes may drop the request", isClosed(b.Request.Decided), row.decided)
 		require.Equal(t, title+": Complete", isClosed(b.Complete()), row.complete)
@@ -98,20 +98,20 @@ func TestClockIsReadOnlyWhileTheOutcomeIsOpen(t *testing.T) {
 	require.Equal(t, "readings", readings, 3)
 }
 
-// Patience is how long a request may wait for a stalled node. It is at most a third of the TTL.
-func TestPatienceIsLimitedByTheTTLTheStallTimeoutAndTheSender(t *testing.T) {
+// The stall timeout is how long a request may wait for a stalled node. It is at most a third of the TTL.
+func TestStallTimeoutIsLimitedByTheTTLTheSettingAndTheSender(t *testing.T) {
 	group := groupOf(3, nil)
 	limitFor := func(ttl, ofSender time.Duration) time.Duration {
 		b := group.New(node.Request{TTL: ttl}, time.Now(), new(sync.Mutex))
-		b.LimitPatience(ofSender)
-		return protocol.PatienceOf(&b.Request).Limit
+		b.LimitStallTimeout(ofSender)
+		return protocol.StallTimeoutOf(&b.Request).Limit
 	}
 	require.Equal(t, "a short TTL", limitFor(3*time.Second, time.Hour), time.Second)
 	require.Equal(t, "a long TTL", limitFor(time.Hour, time.Hour), group.Settings.StallTimeout)
-	require.Equal(t, "an impatient sender", limitFor(time.Hour, time.Second), time.Second)
+	require.Equal(t, "a sender with a lower limit", limitFor(time.Hour, time.Second), time.Second)
 
 	group.Settings.StallTimeout = 0
-	require.Equal(t, "without a stall timeout", protocol.PatienceOf(&group.NewGather(node.Request{}).Request), nil)
+	require.Equal(t, "without a stall timeout", protocol.StallTimeoutOf(&group.NewGather(node.Request{}).Request), nil)
 }
 
 func TestRoundMustEndWithinTheShortestQuarantine(t *testing.T) {

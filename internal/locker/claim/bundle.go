@@ -50,7 +50,7 @@ func compareTTLs(a, b *Bid) int { return cmp.Compare(a.Request.TTL, b.Request.TT
 // differ freely, unless a silent node would then make one of the locks suffer for the other:
 //
 //   - A request waits out a stall only for as long as its shortest TTL allows (R7). No lock gives up more than half of
-//     its patience for that. So even TTLs from milliseconds to days make only a few bundles.
+//     its stall timeout for that. So even TTLs from milliseconds to days make only a few bundles.
 //   - A node does not replace its connection for a brief lock (see package held), and classifies a request by its
 //     shortest TTL.
 //   - A long extension may stay undecided for seconds during a quarantine (R19), while the others win at once. It would
@@ -61,10 +61,10 @@ func mayShareBundle(shortest, b *Bid) bool {
 	}
 	registry := b.Claims[0].registry
 	nodeTimeout := registry.group.Settings.NodeTimeout
-	keepsPatience := b.Patience().Limit <= 2*max(shortest.Patience().Limit, nodeTimeout)
+	keepsStallTimeout := b.StallTimeout().Limit <= 2*max(shortest.StallTimeout().Limit, nodeTimeout)
 	isBrief := func(b *Bid) bool { return b.Request.TTL <= 2*nodeTimeout }
 	isLong := func(b *Bid) bool { return registry.mayBeLong(b.Request.TTL) }
-	return keepsPatience && isBrief(b) == isBrief(shortest) && isLong(b) == isLong(shortest)
+	return keepsStallTimeout && isBrief(b) == isBrief(shortest) && isLong(b) == isLong(shortest)
 }
 
 // SendBundle sends a bundle that SplitIntoBundles has made. It calls onDecided when all of its extensions are decided,

@@ -33,8 +33,8 @@ func extensions(ttls ...time.Duration) (bids []*Bid) {
 	return bids
 }
 
-// A bundle is a group of renewals that are sent together. They share one patience (the time to wait for a stalled node,
-// which depends on the TTL), so only similar TTLs are bundled. want lists the TTLs in each bundle.
+// A bundle is a group of renewals that are sent together. They share one stall timeout (the time to wait for a stalled
+// node, which depends on the TTL), so only similar TTLs are bundled. want lists the TTLs in each bundle.
 func TestSplitIntoBundles(t *testing.T) {
 	const ms, s = time.Millisecond, time.Second
 	for _, c := range []struct {
@@ -43,8 +43,8 @@ func TestSplitIntoBundles(t *testing.T) {
 		want  string
 	}{
 		{"nothing", nil, "[]"},
-		{"similar patience", []time.Duration{60 * s, 5 * s, 9001 * ms, 10 * s}, "[[5s 9.001s 10s 1m0s]]"},
-		{"no lock loses more than half of its patience", []time.Duration{10 * s, 2 * s, 3 * s, s}, "[[1s 2s] [3s] [10s]]"},
+		{"similar stall timeouts", []time.Duration{60 * s, 5 * s, 9001 * ms, 10 * s}, "[[5s 9.001s 10s 1m0s]]"},
+		{"no lock loses more than half of its stall timeout", []time.Duration{10 * s, 2 * s, 3 * s, s}, "[[1s 2s] [3s] [10s]]"},
 		{"brief locks", []time.Duration{30 * ms, 200 * ms, 201 * ms, 600 * ms}, "[[30ms 200ms] [201ms 600ms]]"},
 		{"long locks", []time.Duration{time.Hour, 61 * s, 60 * s, 10 * s}, "[[10s 1m0s] [1m1s 1h0m0s]]"},
 	} {
@@ -62,11 +62,11 @@ func TestSplitIntoBundles(t *testing.T) {
 	}
 }
 
-// Patience is how long a request may wait for a stalled node. Here it is a third of the 6 s TTL.
-func TestCombinedExtensionHasThePatienceOfItsShortestTTL(t *testing.T) {
+// The stall timeout is how long a request may wait for a stalled node. Here it is a third of the 6 s TTL.
+func TestCombinedExtensionHasTheStallTimeoutOfItsShortestTTL(t *testing.T) {
 	bids := extensions(9*time.Second, 6*time.Second, 8*time.Second)
 	combined := newCombinedExtension(bids[0].Claims[0].registry.group, bids, false)
-	if limit := protocol.PatienceOf(&combined.request).Limit; limit != 2*time.Second {
+	if limit := protocol.StallTimeoutOf(&combined.request).Limit; limit != 2*time.Second {
 		t.Errorf("the request may wait for %v", limit)
 	}
 }

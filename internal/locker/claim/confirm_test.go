@@ -92,7 +92,7 @@ func TestWriteBackAsksOnlyNodesThatMayNeedTheToken(t *testing.T) {
 			result := startCall(func() error { return bid.Confirm(f.Context(), nil) })
 			fence := f.nodes[1].unseen[0]
 			require.Equal(f, "token and TTL", fmt.Sprint(fence.Token, fence.TTL), "9 1m0s")
-			require.Equal(f, "patience since the acquire", protocol.PatienceOf(&fence).Limit+after, 3*time.Second)
+			require.Equal(f, "stall timeout since the acquire", protocol.StallTimeoutOf(&fence).Limit+after, 3*time.Second)
 			f.assertSent(want)
 			f.answer("GGG.G")
 			require.NoError(f, <-result)

@@ -30,7 +30,7 @@ func (b *Bid) agreeOnToken(ctx context.Context, timeout <-chan time.Time) error 
 	b.WroteTokenBack = true
 	var writeBacks []*broadcast.Broadcast
 	for _, c := range b.Claims {
-		writeBacks = append(writeBacks, c.writeBackToken(b.Start, b.Patience().Limit))
+		writeBacks = append(writeBacks, c.writeBackToken(b.Start, b.StallTimeout().Limit))
 	}
 	for _, writeBack := range writeBacks {
 		if err := first.registry.group.AwaitUntil(ctx, writeBack.Decided(), timeout); err != nil {
@@ -58,8 +58,8 @@ func (b *Bid) refusalForFailedWriteBack(written broadcast.Tally) *Refusal {
 
 // writeBackToken raises the token counter to the lock's token on the nodes that have granted a smaller one. The
 // request also goes to nodes that have not answered yet, where it arrives after the acquire. Validity still counts
-// from acquireStart. patience is how long after acquireStart the round may still wait for silent nodes.
-func (c *Claim) writeBackToken(acquireStart time.Time, patience time.Duration) *broadcast.Broadcast {
+// from acquireStart. stallTimeout is how long after acquireStart the round may still wait for silent nodes.
+func (c *Claim) writeBackToken(acquireStart time.Time, stallTimeout time.Duration) *broadcast.Broadcast {
 	group := c.registry.group
 	known := make([]quorum.Vote, group.Size())
 	elapsed := group.Clock.Now().Sub(acquireStart)
@@ -79,7 +79,7 @@ func (c *Claim) writeBackToken(acquireStart time.Time, patience time.Duration) *
 	req.TTL = c.ttl()
 	writeBack := group.New(c.withPreparedArguments(req), acquireStart, c.mu)
 	c.mu.Unlock()
-	writeBack.LimitPatience(patience - elapsed)
+	writeBack.LimitStallTimeout(stallTimeout - elapsed)
 	writeBack.SendWith(broadcast.Delivery{KnownVotes: known})
 	return writeBack
 }

@@ -46,16 +46,16 @@ type MinHold struct {
 	// listingErr is set if unreachable nodes have kept a long placeholder from being listed.
 	listingErr error
 
-	// patience is cancelled by endPatience when Unlock's context is. A listing then stops waiting for stalled nodes.
-	patience    context.Context
-	endPatience context.CancelFunc
+	// stallCtx is cancelled by cancelStallCtx when Unlock's context is. A listing then stops waiting for stalled nodes.
+	stallCtx       context.Context
+	cancelStallCtx context.CancelFunc
 }
 
 // NewMinHoldLocked makes the release of the claims leave placeholder keys, which keep the name taken for the time
 // remaining. The caller must call Release on the claims, and then Settle on the result.
 func NewMinHoldLocked(remaining time.Duration, claims ...*Claim) *MinHold {
 	m := &MinHold{placeholderTTL: remaining, claims: claims, settled: make(chan struct{})}
-	m.patience, m.endPatience = context.WithCancel(context.Background())
+	m.stallCtx, m.cancelStallCtx = context.WithCancel(context.Background())
 	for _, c := range claims {
 		c.minHold = m
 	}
@@ -132,7 +132,7 @@ func (m *MinHold) Withdraw() {
 // That is stricter than for an ordinary release, where nodes that never had the lock may count. Such nodes keep nobody
 // out.
 func (m *MinHold) awaitPlaceholders(ctx context.Context) error {
-	stopWatching := context.AfterFunc(ctx, m.endPatience)
+	stopWatching := context.AfterFunc(ctx, m.cancelStallCtx)
 	defer stopWatching()
 	<-m.settled
 	c := m.newestClaim()

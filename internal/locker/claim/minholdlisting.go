@@ -31,7 +31,7 @@ func (m *MinHold) listLongPlaceholders() []*broadcast.Broadcast {
 		}
 		extend := protocol.Extend{Key: c.Key(), Value: PlaceholderValue(c.Value()), TTL: remaining, Placeholder: true}
 		listing := group.NewGather(extend.Request())
-		listing.Patience().Context = m.patience
+		listing.StallTimeout().Context = m.stallCtx
 		listing.Send()
 		listings = append(listings, listing)
 	}

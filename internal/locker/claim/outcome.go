@@ -37,23 +37,23 @@ func (c *Claim) AwaitReleaseDecision(ctx context.Context) (decided bool) {
 	// If ctx has ended, the application may be about to exit, so wait until all nodes have answered. The check is
 	// outside the select, because that picks at random when both of its cases are ready.
 	if ctx.Err() != nil {
-		c.endPatienceOfReleases()
+		c.endStallTimeoutOfReleases()
 		<-c.releaseFinished
 	}
 	return true
 }
 
-// endPatienceOfReleases leaves a silent node only the node timeout for the release. During a Downgrade that includes
-// the release of the writer's value, on which the outcome depends too.
-func (c *Claim) endPatienceOfReleases() {
+// endStallTimeoutOfReleases leaves a silent node only the node timeout for the release. During a Downgrade that
+// includes the release of the writer's value, on which the outcome depends too.
+func (c *Claim) endStallTimeoutOfReleases() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.releaseBroadcast.Patience().End()
+	c.releaseBroadcast.StallTimeout().End()
 	if c.minHold != nil {
-		c.minHold.endPatience()
+		c.minHold.cancelStallCtx()
 	}
 	if writer := c.replacedWriterClaim; writer != nil && writer.releaseBroadcast != nil {
-		writer.releaseBroadcast.Patience().End()
+		writer.releaseBroadcast.StallTimeout().End()
 	}
 }
 

@@ -233,7 +233,7 @@ func TestCancelledUnlockStopsWaitingForStalledNodes(t *testing.T) {
 		cancel()
 		result := startCall(func() error { return downgrade.Claims[0].AwaitRelease(ctx) })
 		for _, req := range f.nodes[0].takeRequests() {
-			require.Equal(f, "patience", protocol.PatienceOf(&req).Lasts(), false)
+			require.Equal(f, "stall timeout", protocol.StallTimeoutOf(&req).Lasts(), false)
 		}
 		f.answer("S")
 		f.answer("S")

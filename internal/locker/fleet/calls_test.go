@@ -201,7 +201,7 @@ func TestSetMaxTTLWaitsForTheReplicaOfAnIdleMaster(t *testing.T) {
 	}
 }
 
-func TestNodeWithoutAnEpochIsAskedAgainWhenNoPatienceIsLeft(t *testing.T) {
+func TestNodeWithoutAnEpochIsAskedAgainAfterTheStallTimeout(t *testing.T) {
 	f := newStubFleet(1)
 	f.nodes[0].failure = &node.Reply{Vote: quorum.Unknown, Err: nodeerror.ErrNoValidEpoch}
 	require.ErrorIs(t, f.ConfirmLayout(t.Context(), 0), errs.ErrNoQuorum)

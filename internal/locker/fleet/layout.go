@@ -15,11 +15,11 @@ import (
 )
 
 // ConfirmGroupCount returns nil if group 0 has confirmed the number of groups, or if this is group 0. A client with a
-// wrong number would look for a name in the wrong fleet, so it must take no lock before that (R17). For patience,
+// wrong number would look for a name in the wrong fleet, so it must take no lock before that (R17). For stallTimeout,
 // see ConfirmLayout.
-func (a *Admin) ConfirmGroupCount(ctx context.Context, patience time.Duration) error {
+func (a *Admin) ConfirmGroupCount(ctx context.Context, stallTimeout time.Duration) error {
 	if confirmLayout := a.group.Settings.Group.ConfirmLayoutOfGroup0; confirmLayout != nil {
-		return confirmLayout(ctx, patience)
+		return confirmLayout(ctx, stallTimeout)
 	}
 	return nil
 }
@@ -28,18 +28,18 @@ func (a *Admin) ConfirmGroupCount(ctx context.Context, patience time.Duration) e
 // the number of groups (R17). The nodes need not vote yet. On a new fleet it starts their quarantine, since that
 // is what stores the layout. The error is ErrConfig if a node has another layout, or if waiting cannot help.
 //
-// patience limits the wait for silent nodes, which still get the node timeout.
-func (a *Admin) ConfirmLayout(ctx context.Context, patience time.Duration) error {
+// stallTimeout limits the wait for silent nodes, which still get the node timeout.
+func (a *Admin) ConfirmLayout(ctx context.Context, stallTimeout time.Duration) error {
 	if a.layoutConfirmed.Load() || !a.group.Settings.RestartGuard { // Without the guard there are no epochs.
 		return nil
 	}
 	began := time.Now()
-	t, err := a.sendEmptyPoll(ctx, patience)
-	patience -= time.Since(began)
+	t, err := a.sendEmptyPoll(ctx, stallTimeout)
+	stallTimeout -= time.Since(began)
 	// A new node gets its epoch only after the first request, so it is asked again however little time is left.
-	mayAskAgain := patience > 0 || broadcast.Count(t.Replies, lacksEpoch) > 0
+	mayAskAgain := stallTimeout > 0 || broadcast.Count(t.Replies, lacksEpoch) > 0
 	if err == nil && mayAskAgain && !broadcast.IsMajority(t.Replies, showsOwnLayout) {
-		t, err = a.sendEmptyPoll(ctx, patience)
+		t, err = a.sendEmptyPoll(ctx, stallTimeout)
 	}
 	if err != nil {
 		return err
@@ -61,9 +61,9 @@ func (a *Admin) ConfirmLayout(ctx context.Context, patience time.Duration) error
 }
 
 // sendEmptyPoll sends a request that passes the restart guard, and changes no lock or queue.
-func (a *Admin) sendEmptyPoll(ctx context.Context, patience time.Duration) (broadcast.Tally, error) {
+func (a *Admin) sendEmptyPoll(ctx context.Context, stallTimeout time.Duration) (broadcast.Tally, error) {
 	poll := protocol.Poll{Key: a.group.Settings.Keys.Key(keyspace.ProbeName("layout"))}.Request()
-	return a.group.GatherWithin(ctx, poll, patience)
+	return a.group.GatherWithin(ctx, poll, stallTimeout)
 }
 
 func lacksEpoch(reply *node.Reply) bool { return errors.Is(reply.Err, nodeerror.ErrNoValidEpoch) }

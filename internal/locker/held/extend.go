@@ -53,7 +53,7 @@ func (h *Handle) extend(ctx context.Context, ttl time.Duration, policy retryPoli
 		l.mu.Lock()
 		bid := l.newExtensionLocked(ttl, l.now())
 		// If the call comes late, its request must fail while there is still time for a new connection (R7).
-		bid.LimitPatience(l.validUntil.Sub(bid.Start) / 2)
+		bid.LimitStallTimeout(l.validUntil.Sub(bid.Start) / 2)
 		l.backUpLongExtensionLocked(bid.Start)
 		l.mu.Unlock()
 		bid.SendExtension()

@@ -57,7 +57,7 @@ func TestLateExtendLeavesHalfOfTheValidityForAnotherAttempt(t *testing.T) {
 		lock := f.mustLock("x", redlock.Lease(shortTTL))
 		f.sleepUntil(7998 * ms)
 		require.NoError(f, lock.Extend(f.Context()))
-		require.Equal(f, "patience", protocol.PatienceOf(&f.requests(isRenewal)[0].Request).Limit, time.Second)
+		require.Equal(f, "stall timeout", protocol.StallTimeoutOf(&f.requests(isRenewal)[0].Request).Limit, time.Second)
 	})
 	runWithLocker(t, "the pauses between attempts shrink", func(f *fixture) {
 		lock := f.mustLock("x", redlock.Lease(shortTTL))

@@ -57,8 +57,8 @@ func (l *Lock) backUpLongExtensionLocked(now time.Time) {
 		return
 	}
 	l.short.needed = true
-	patience := min(l.settings().NodeTimeout, shortRenewalInterval(l.claim.ShortTTL()))
-	l.scheduleShortRenewalLocked(now.Add(patience))
+	delay := min(l.settings().NodeTimeout, shortRenewalInterval(l.claim.ShortTTL()))
+	l.scheduleShortRenewalLocked(now.Add(delay))
 }
 
 // scheduleShortRenewalLocked schedules the next short renewal for when it would prolong the lock by its interval,

@@ -17,7 +17,7 @@ type Group struct {
 	Count int
 	// ConfirmLayoutOfGroup0 returns nil once group 0 is known to have the same Count. It is nil for group 0 itself,
 	// whose nodes compare the number with each grant.
-	ConfirmLayoutOfGroup0 func(ctx context.Context, patience time.Duration) error
+	ConfirmLayoutOfGroup0 func(ctx context.Context, stallTimeout time.Duration) error
 }
 
 // InGroup returns the redlock.Option that makes a Locker that of one group. It is generic because an Option takes

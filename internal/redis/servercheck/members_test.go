@@ -128,11 +128,11 @@ func TestRollCall(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 				defer cancel()
 				latestClock, err := RollCall{
-					Slot:          driver.HashSlot{Number: 7, Members: members},
-					View:          viewOfA(),
-					RunID:         "process-a",
-					PreviousOwner: c.previousOwner,
-					Patience:      time.Second,
+					Slot:           driver.HashSlot{Number: 7, Members: members},
+					View:           viewOfA(),
+					RunID:          "process-a",
+					PreviousOwner:  c.previousOwner,
+					AddressTimeout: time.Second,
 				}.Run(ctx)
 				if !errors.Is(err, c.want) || err == nil && !latestClock.Equal(ahead.Now) {
 					t.Errorf("%v, %v; want %v, or the clock %v", latestClock, err, c.want, ahead.Now)

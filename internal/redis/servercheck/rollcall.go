@@ -33,8 +33,8 @@ type RollCall struct {
 	RunID string
 	// PreviousOwner is the OwnerName of the last server that is known to have been the only master, or empty.
 	PreviousOwner string
-	// Patience is how long to wait for an address at which no server need be.
-	Patience time.Duration
+	// AddressTimeout is how long to wait for an address at which no server need be.
+	AddressTimeout time.Duration
 }
 
 // OwnerName returns the text by which a hash slot records that this member is its master.
@@ -117,7 +117,7 @@ func (r RollCall) checkForTwin(ctx context.Context, previousID, previousAddr str
 	if previousID != r.View.Myself().ID {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, r.Patience)
+	ctx, cancel := context.WithTimeout(ctx, r.AddressTimeout)
 	defer cancel()
 	reply, err := r.Slot.Members.Ask(ctx, r.memberAt(previousAddr))
 	if err != nil && nodeerror.ServerReplied(err) {

@@ -17,8 +17,8 @@ const maxSecondOpinions = 3
 // that has stood still during a freeze makes old answers look new, and so does a timeout that the user has given too
 // high. If the result may be due to either, another master must confirm that the server has the hash slot.
 //
-// The masters are asked one after the other. Each has the time patience before the next is asked too.
-func (v ClusterView) ConfirmContact(ctx context.Context, slot driver.HashSlot, clusterNodeTimeout, patience time.Duration) error {
+// The masters are asked one after the other. stagger is how long each has to answer before the next is asked too.
+func (v ClusterView) ConfirmContact(ctx context.Context, slot driver.HashSlot, clusterNodeTimeout, stagger time.Duration) error {
 	if slot.Members == nil || v.isContactCertain(slot, clusterNodeTimeout) {
 		return nil
 	}
@@ -35,7 +35,7 @@ func (v ClusterView) ConfirmContact(ctx context.Context, slot driver.HashSlot, c
 				opinions <- err == nil && view.confirmsOwner(v.Myself().ID, slot.Number)
 			}()
 			asked++
-			askNext = time.After(patience)
+			askNext = time.After(stagger)
 		}
 		select {
 		case confirmed := <-opinions:

@@ -23,7 +23,7 @@ type call struct {
 	sent bool
 	// repeated says that the call was sent a second time, because its connection broke.
 	repeated bool
-	// waitsOutStall says that the call has outlasted its node timeout, because its request had patience.
+	// waitsOutStall says that the call has outlasted its node timeout, because its request has a StallTimeout.
 	waitsOutStall bool
 	// cancelledBeforeSend is true if the call was cancelled and answered before it was sent. It stays in its queue
 	// until a worker reaches it, because removing it from a long queue would be slow.

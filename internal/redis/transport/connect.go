@@ -41,14 +41,14 @@ func (n *Node) connectAndKeepIdle(ctx context.Context) error {
 	return nil
 }
 
-// newPatientConnectContext limits the time for a connection that waits for a silent server. A handshake costs the
+// newStallConnectContext limits the time for a connection that waits for a silent server. A handshake costs the
 // server far more than a request. If many clients gave theirs up and began new ones, a busy server would finish none.
-func (n *Node) newPatientConnectContext() (context.Context, context.CancelFunc) {
+func (n *Node) newStallConnectContext() (context.Context, context.CancelFunc) {
 	if n.facts.MayBeReplaced() {
 		// The checks of a handshake must not be old by its end, and another server may be the master by then (R18).
-		return n.facts.WithConnectTimeout(n.patientCtx)
+		return n.facts.WithConnectTimeout(n.deadlineOnlyCtx)
 	}
-	return context.WithTimeout(n.patientCtx, n.facts.ConnectTimeout()+n.options.StallTimeout)
+	return context.WithTimeout(n.deadlineOnlyCtx, n.facts.ConnectTimeout()+n.options.StallTimeout)
 }
 
 // connect makes the connection for the worker's batch. With a stall timeout, it tries again after each timeout until
@@ -62,7 +62,7 @@ func (w *worker) connect() (*upstream.Conn, error) {
 	}
 	for w.window.ctx.Err() == nil {
 		began := time.Now()
-		conn, err := w.connectPatiently()
+		conn, err := w.connectThroughStall()
 		// A pool may return the timeout of an earlier dial at once, and asking it again would spin.
 		if !isSilence(err) || time.Since(began) < n.options.Timeout {
 			return conn, err
@@ -71,11 +71,11 @@ func (w *worker) connect() (*upstream.Conn, error) {
 	return nil, nodeerror.ErrTimeout
 }
 
-// connectPatiently finishes its handshake even if the window is abandoned meanwhile. The connection then returns to the
-// client's pool, where the next probe finds it: that probe waits for Node.workerHandshakeEnded.
-func (w *worker) connectPatiently() (*upstream.Conn, error) {
+// connectThroughStall finishes its handshake even if the window is abandoned meanwhile. The connection then returns to
+// the client's pool, where the next probe finds it: that probe waits for Node.workerHandshakeEnded.
+func (w *worker) connectThroughStall() (*upstream.Conn, error) {
 	n := w.node
-	ctx, cancel := n.newPatientConnectContext()
+	ctx, cancel := n.newStallConnectContext()
 	defer cancel()
 	n.mu.Lock()
 	n.workerHandshakeEnded = ctx.Done()

@@ -65,7 +65,7 @@ func (d *deadlines) excuseProcessStall(next time.Time, workerIsSlow bool, now ti
 	if next.IsZero() || now.Before(next) || d.restartsAfterProcessStall >= maxRestartsAfterProcessStall {
 		return
 	}
-	// A call whose patience has just ended is long past its deadline, although the alarm is on time.
+	// A call whose StallTimeout has just been ended is long past its deadline, although the alarm is on time.
 	due := latest(next, d.alarm.at)
 	if workerIsSlow || now.Sub(due) > d.timeout/4 {
 		d.restartsAfterProcessStall++
@@ -109,7 +109,8 @@ func (d *deadlines) isBatchSilent(win *window, now time.Time) bool {
 func (d *deadlines) forStall() time.Time { return d.batchSilentSince().Add(d.stallTimeout) }
 
 // failsFastFrom returns when the batch in flight will have been unanswered for longSilence. From then on, a call without
-// patience fails immediately, as with an open circuit. The result is zero if there is no batch, or no stall timeout.
+// a StallTimeout fails immediately, as with an open circuit. The result is zero if there is no batch, or if the Node
+// does not wait out stalls.
 func (d *deadlines) failsFastFrom(win *window) time.Time {
 	if !d.waitsOutStalls() || win.oldestUnanswered() == nil {
 		return time.Time{}
@@ -123,25 +124,25 @@ func (d *deadlines) failsFast(win *window, now time.Time) bool {
 	return !from.IsZero() && !now.Before(from)
 }
 
-// patienceOf returns the Patience of a call, or nil if it has none or there is no stall timeout.
-func (d *deadlines) patienceOf(c *call) *protocol.Patience {
+// stallTimeoutOf returns the StallTimeout of a call, or nil if it has none or the Node does not wait out stalls.
+func (d *deadlines) stallTimeoutOf(c *call) *protocol.StallTimeout {
 	if !d.waitsOutStalls() {
 		return nil
 	}
-	return protocol.PatienceOf(c.req)
+	return protocol.StallTimeoutOf(c.req)
 }
 
-// withoutPatience returns when a call that was queued at the given time is overdue, unless it has patience.
-func (d *deadlines) withoutPatience(win *window, queuedAt time.Time) time.Time {
+// withoutStallTimeout returns when a call that was queued at the given time is overdue, unless it has a StallTimeout.
+func (d *deadlines) withoutStallTimeout(win *window, queuedAt time.Time) time.Time {
 	deadline := latest(queuedAt, d.silentSince).Add(d.timeout)
 	return latest(queuedAt, earliest(deadline, d.failsFastFrom(win)))
 }
 
 // forCall returns when a call must next be checked for a timeout.
 func (d *deadlines) forCall(win *window, c *call) time.Time {
-	deadline := d.withoutPatience(win, c.queuedAt)
-	if patience := d.patienceOf(c); c.waitsOutStall && patience.Lasts() {
-		return latest(deadline, c.queuedAt.Add(patience.Limit))
+	deadline := d.withoutStallTimeout(win, c.queuedAt)
+	if stallTimeout := d.stallTimeoutOf(c); c.waitsOutStall && stallTimeout.Lasts() {
+		return latest(deadline, c.queuedAt.Add(stallTimeout.Limit))
 	}
 	return deadline
 }
@@ -155,7 +156,7 @@ func (d *deadlines) forWindow(win *window) time.Time {
 	case d.waitsOutStalls():
 		return d.forStall()
 	}
-	return d.withoutPatience(win, oldest.newestQueuedAt)
+	return d.withoutStallTimeout(win, oldest.newestQueuedAt)
 }
 
 // next returns the earliest deadline of the window and of all unanswered calls, or the zero time if there is none.

@@ -55,7 +55,7 @@ func (w *worker) sendFirstPassDirectly(conn driver.DirectConn) (finish func() er
 		return nil
 	}
 	commands, results := w.pipeline.Encode(w.sent, w.pipeline.FirstEncoding())
-	ctx := driver.WithPassiveDeadline(w.node.patientCtx, w.takenAt.Add(w.replyTimeout))
+	ctx := driver.WithPassiveDeadline(w.node.deadlineOnlyCtx, w.takenAt.Add(w.replyTimeout))
 	finishExchange := conn.ExchangeDirectly(ctx, commands, results, w.onWritten)
 	if finishExchange != nil {
 		return func() error {

@@ -22,7 +22,8 @@ import (
 type Options struct {
 	// Timeout is how long the node may be silent while a request waits.
 	Timeout time.Duration
-	// StallTimeout, if above Timeout, is how long the node may be silent while a request with patience waits.
+	// StallTimeout, if above Timeout, is how long the node may be silent while a request with a protocol.StallTimeout
+	// waits.
 	StallTimeout time.Duration
 	// Rules decide when the node votes.
 	protocol.Rules
@@ -74,8 +75,8 @@ type Node struct {
 	// ctx ends when the Node is closed.
 	ctx    context.Context
 	cancel context.CancelFunc
-	// patientCtx is ctx for batches and handshakes whose deadlines are their only time limits.
-	patientCtx context.Context
+	// deadlineOnlyCtx is ctx for batches and handshakes whose deadlines are their only time limits.
+	deadlineOnlyCtx context.Context
 	// goroutines counts the workers, probes and subscriptions, for which Close waits.
 	goroutines sync.WaitGroup
 
@@ -111,7 +112,7 @@ type Node struct {
 
 	// probeTimer starts the next probe while the circuit is open.
 	probeTimer *time.Timer
-	// workerHandshakeEnded is closed when a worker's latest patient handshake has ended or is out of time. It may be nil.
+	// workerHandshakeEnded is closed when the latest connectThroughStall has ended or is out of time. It may be nil.
 	workerHandshakeEnded <-chan struct{}
 	// reconnectedNowAt is when ReconnectNow has last acted.
 	reconnectedNowAt time.Time
@@ -147,7 +148,7 @@ func New(client driver.Client, options Options) *Node {
 	n.writeChecks.anyShardHasPermittedKey = new(atomic.Bool)
 	n.windowChanged.L = &n.mu
 	n.socketWrite.progress.L = &n.mu
-	n.patientCtx = driver.Patient(n.ctx)
+	n.deadlineOnlyCtx = driver.Patient(n.ctx)
 	n.server, n.facts = upstream.New(n.ctx, client, upstreamAdapter{n}, upstream.Options{
 		Mutex:             &n.mu,
 		Goroutines:        &n.goroutines,

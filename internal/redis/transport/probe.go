@@ -63,7 +63,7 @@ func (n *Node) probe() {
 	}
 
 	began := time.Now()
-	ctx, cancel := n.newPatientConnectContext()
+	ctx, cancel := n.newStallConnectContext()
 	defer cancel()
 	conn, err := n.server.ConnectWithHedges(ctx, nil)
 	if err == nil && n.facts.OmitsHandshake() {

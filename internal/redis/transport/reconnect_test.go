@@ -235,7 +235,7 @@ func TestWhichCallsAreSentAfterASlowHandshake(t *testing.T) {
 		runWithFakes(t, "stall=4s", func(f *fakeFixture) {
 			f.master.delayReplies("info stats", 400*time.Millisecond)
 			req := f.parseRequest(splitWords(c.request))
-			protocol.SetPatience(&req, &protocol.Patience{Limit: 2 * nodeTimeout, Context: f.t.Context()})
+			protocol.SetStallTimeout(&req, &protocol.StallTimeout{Limit: 2 * nodeTimeout, Context: f.t.Context()})
 			f.requireOutcome(c.request, f.sendSharedAndWait(req), c.result)
 			require.Equal(f.t, "time until the request fails", time.Since(f.startTime), 2*nodeTimeout)
 			f.run("sleep 1s")

@@ -179,7 +179,7 @@ func (n *Node) batchContext(conn *upstream.Conn, calls []sentCall) context.Conte
 		return op != protocol.OpWatch && op != protocol.OpAdmit && !wire.IsInfo(op)
 	}
 	if !slices.ContainsFunc(calls, servesProgram) && conn.CanSkipHooks() {
-		return driver.WithoutHooks(n.patientCtx)
+		return driver.WithoutHooks(n.deadlineOnlyCtx)
 	}
-	return n.patientCtx
+	return n.deadlineOnlyCtx
 }

@@ -92,7 +92,7 @@ func (n *Node) submitInternalLocked(req protocol.Request) {
 func (n *Node) enqueueLocked(c *call) {
 	hasPriority := n.queues.needsPriority(c) && n.mayOvertakeLocked(c)
 	if needsAlarm := n.queues.push(c, hasPriority); needsAlarm {
-		n.deadlines.alarm.ringBy(n.deadlines.withoutPatience(n.window, c.queuedAt))
+		n.deadlines.alarm.ringBy(n.deadlines.withoutStallTimeout(n.window, c.queuedAt))
 	}
 }
 

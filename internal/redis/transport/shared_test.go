@@ -58,7 +58,7 @@ func TestStallLeavesASharedExpireUnchanged(t *testing.T) {
 		f.pauseWithBatchInFlight()
 		expire := protocol.Expire{Key: "k", Value: "mine", RepeatFor: time.Minute, Placeholder: "kept", PlaceholderTTL: time.Second}
 		req := expire.Request()
-		protocol.SetPatience(&req, &protocol.Patience{Limit: time.Second})
+		protocol.SetStallTimeout(&req, &protocol.StallTimeout{Limit: time.Second})
 		waitForReply := f.sendShared(req)
 		f.run("sleep 200ms")
 		f.run("continue")
@@ -102,9 +102,9 @@ func TestCallQueuedBehindLongerDeadlineKeepsItsNodeTimeout(t *testing.T) {
 	runSimulated(t, func(f *nodeFixture) {
 		f = f.newNode("stall=2s")
 		f.pauseWithBatchInFlight()
-		patient := f.parseRequest(splitWords("inspect k"))
-		protocol.SetPatience(&patient, &protocol.Patience{Limit: time.Second})
-		f.Send(patient, func(protocol.Reply) {})
+		withStallTimeout := f.parseRequest(splitWords("inspect k"))
+		protocol.SetStallTimeout(&withStallTimeout, &protocol.StallTimeout{Limit: time.Second})
+		f.Send(withStallTimeout, func(protocol.Reply) {})
 		f.run("sleep 110ms")
 		began := time.Now()
 		f.sendShared(f.parseRequest(splitWords("inspect k")))()

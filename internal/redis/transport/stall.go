@@ -12,8 +12,8 @@ import (
 //
 //   - The batch in flight keeps its connection, since a new one would only add to the server's work. The circuit opens
 //     when the batch has had no answer for the stall timeout.
-//   - A call outlasts its node timeout only while its protocol.Patience lasts. All other calls fail as they do without
-//     a stall timeout, so a node that nobody needs delays nobody.
+//   - A call outlasts its node timeout only while its protocol.StallTimeout lasts. All other calls fail after the node
+//     timeout, so a node that nobody needs delays nobody.
 //   - A connection that a firewall has forgotten is silent too. So after three quarters of the stall timeout, the batch
 //     is repeated on a new connection (R6). A release that the first copy has executed is then not confirmed.
 //   - A lock that is about to expire cannot wait that long; see ReconnectNow.

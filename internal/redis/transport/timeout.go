@@ -13,17 +13,17 @@ import (
 // the wall clock.
 func (n *Node) monotonicNow() time.Time { return n.madeAt.Add(time.Since(n.madeAt)) }
 
-// timesOutLocked reports whether a call must fail now. A call that is past its node timeout but has patience begins to
-// wait out the stall instead.
+// timesOutLocked reports whether a call must fail now. A call that is past its node timeout but has a StallTimeout
+// begins to wait out the stall instead.
 func (n *Node) timesOutLocked(c *call, now time.Time) bool {
-	if !c.waitsOutStall && !now.Before(n.deadlines.withoutPatience(n.window, c.queuedAt)) {
-		c.waitsOutStall = n.deadlines.patienceOf(c).NotifyOfEnd(n.handleEndOfPatience)
+	if !c.waitsOutStall && !now.Before(n.deadlines.withoutStallTimeout(n.window, c.queuedAt)) {
+		c.waitsOutStall = n.deadlines.stallTimeoutOf(c).NotifyOfEnd(n.handleEndOfStallTimeout)
 	}
 	return !now.Before(n.deadlines.forCall(n.window, c))
 }
 
-// handleEndOfPatience has the timer look at the calls. If the patience of many ends at once, one look serves them all.
-func (n *Node) handleEndOfPatience() {
+// handleEndOfStallTimeout makes the timer check the calls. Stall timeouts that end together share one check.
+func (n *Node) handleEndOfStallTimeout() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if !n.closed {

@@ -84,7 +84,7 @@ func (p *pendingRelease) backOff(now time.Time) {
 func newPendingRelease(attempt Attempt) *pendingRelease {
 	req := *attempt.Req
 	req.Decided = nil
-	protocol.SetPatience(&req, nil)
+	protocol.SetStallTimeout(&req, nil)
 	protocol.ForbidDirectSend(&req)
 	if req.Op == protocol.OpHandoff {
 		req.Op = protocol.OpRelease // A retry makes no handoff. The next waiter is notified by other nodes, or polls.

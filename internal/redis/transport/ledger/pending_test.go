@@ -40,14 +40,14 @@ func TestStartAllSkipsOnlyReleasesInProgress(t *testing.T) {
 func TestHandoffIsRetriedAsAnIndependentRelease(t *testing.T) {
 	handoff := protocol.Handoff{Key: "key", Value: "a"}.Request()
 	handoff.Decided = make(chan struct{})
-	protocol.SetPatience(&handoff, new(protocol.Patience))
+	protocol.SetStallTimeout(&handoff, new(protocol.StallTimeout))
 	l := New[call]()
 	l.Failed(Attempt{Req: &handoff}, start)
 
 	retry := mustStartOnlyRetry(t, l, start)
 	require.Equal(t, "operation", retry.Op, protocol.OpRelease)
 	require.Equal(t, "Decided", retry.Decided, nil)
-	require.Equal(t, "patience", protocol.PatienceOf(retry), nil)
+	require.Equal(t, "stall timeout", protocol.StallTimeoutOf(retry), nil)
 	require.Equal(t, "operation of the original request", handoff.Op, protocol.OpHandoff)
 }
 

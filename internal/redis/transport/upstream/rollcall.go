@@ -138,11 +138,11 @@ func (s *slot) callRoll(ctx context.Context, conn driver.Conn, turn wire.RollCal
 		return err
 	}
 	rollCall := servercheck.RollCall{
-		Slot:          *s.hashSlot,
-		View:          view,
-		RunID:         runID,
-		PreviousOwner: turn.PreviousOwner,
-		Patience:      2 * s.options.Timeout,
+		Slot:           *s.hashSlot,
+		View:           view,
+		RunID:          runID,
+		PreviousOwner:  turn.PreviousOwner,
+		AddressTimeout: 2 * s.options.Timeout,
 	}
 	latestClock, err := rollCall.Run(ctx)
 	if err != nil {

@@ -9,13 +9,13 @@ import (
 // MaxTimeout is the longest timeout that is used. It stands for any longer one, whose multiples could overflow.
 const MaxTimeout = 10 * 365 * 24 * time.Hour
 
-// Patience lets the requests of one broadcast wait for a silent node beyond the node timeout, for as long as the
+// StallTimeout lets the requests of one broadcast wait for a silent node beyond the node timeout, for as long as the
 // broadcast cannot do without that node (R7). The broadcast ends it when a majority has voted or the outcome is
-// known. A request without a Patience gets only the node timeout.
-type Patience struct {
+// known. A request without a StallTimeout gets only the node timeout.
+type StallTimeout struct {
 	// Limit is the longest time that a request may wait. It must not change once a request has been sent.
 	Limit time.Duration
-	// Context, if set, ends the Patience when it ends itself. It must not change either. It is watched only once a
+	// Context, if set, ends the StallTimeout when it is cancelled. It must not change either. It is watched only once a
 	// request has outlasted its node timeout, so that it costs nothing while the nodes answer.
 	Context context.Context
 
@@ -28,8 +28,8 @@ type Patience struct {
 	stopWatchingContext func() bool
 }
 
-// Lasts returns true until End is called. It returns false for a nil Patience.
-func (p *Patience) Lasts() bool {
+// Lasts returns true until End is called. It returns false for a nil StallTimeout.
+func (p *StallTimeout) Lasts() bool {
 	if p == nil {
 		return false
 	}
@@ -38,8 +38,8 @@ func (p *Patience) Lasts() bool {
 	return !p.ended
 }
 
-// NotifyOfEnd has End call onEnd in a new goroutine. It returns false, and does nothing, if the Patience has ended.
-func (p *Patience) NotifyOfEnd(onEnd func()) (lasts bool) {
+// NotifyOfEnd has End call onEnd in a new goroutine. It returns false, and does nothing, if the StallTimeout has ended.
+func (p *StallTimeout) NotifyOfEnd(onEnd func()) (lasts bool) {
 	if p == nil {
 		return false
 	}
@@ -56,7 +56,7 @@ func (p *Patience) NotifyOfEnd(onEnd func()) (lasts bool) {
 }
 
 // End brings the node timeout back into force. It never blocks, so the caller may hold any mutex.
-func (p *Patience) End() {
+func (p *StallTimeout) End() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.ended = true
@@ -69,8 +69,8 @@ func (p *Patience) End() {
 	}
 }
 
-// SetPatience gives a request a Patience, which may be nil.
-func SetPatience(req *Request, p *Patience) { req.patience = p }
+// SetStallTimeout gives a request a StallTimeout, which may be nil.
+func SetStallTimeout(req *Request, p *StallTimeout) { req.stallTimeout = p }
 
-// PatienceOf returns the Patience of a request, or nil if it has none.
-func PatienceOf(req *Request) *Patience { return req.patience }
+// StallTimeoutOf returns the StallTimeout of a request, or nil if it has none.
+func StallTimeoutOf(req *Request) *StallTimeout { return req.stallTimeout }
