@@ -78,7 +78,7 @@ func Lose(t testing.TB, locker *redlock.Locker, name string) {
 		t.Errorf("redlocktest: Lose: the Locker is nil")
 		return
 	}
-	if lost := acquirerOf(locker).Held.Revoke(name, errLostInTest); !lost {
+	if lost := acquirerOf(locker).Held.LoseByName(name, errLostInTest); !lost {
 		t.Errorf("redlocktest: Lose: the Locker holds no lock on %q:"+
 			" call Lose after the lock is acquired and before it expires or is released, lost or detached", name)
 	}

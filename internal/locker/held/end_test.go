@@ -17,7 +17,7 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-var errRevoked = errors.New("revoked by the test")
+var errLostInTest = errors.New("lost in the test")
 
 // endings lists the ways in which a lock stops being held.
 var endings = map[string]struct {
@@ -35,7 +35,7 @@ var endings = map[string]struct {
 		redlock.ErrReleased, redlock.LockDetached, redlock.ErrNoQuorum, 0},
 	"Close": {func(f *fixture, _ *redlock.Lock) { _ = f.locker.Close() },
 		redlock.ErrClosed, redlock.ReleaseEnded, redlock.ErrClosed, 1},
-	"Revoke": {func(f *fixture, _ *redlock.Lock) { f.table.Revoke("x", errRevoked) },
+	"LoseByName": {func(f *fixture, _ *redlock.Lock) { f.table.LoseByName("x", errLostInTest) },
 		redlock.ErrLost, redlock.LockLost, redlock.ErrLost, 1},
 }
 
@@ -74,20 +74,20 @@ func TestCallsOnAnEndedLockReportTheCause(t *testing.T) {
 	}
 }
 
-func TestRevokeEndsOnlyTheLocksOnItsNameAndAwaitsTheirRelease(t *testing.T) {
+func TestLoseByNameEndsOnlyTheLocksOnItsNameAndAwaitsTheirRelease(t *testing.T) {
 	runWithLocker(t, "two on one name", func(f *fixture) {
 		other := f.mustLock("y")
 		first := f.mustLock("x")
 		second := f.mustLock("x")
 		f.setNodePolicy(grants.after(sec))
-		require.Equal(f, "revoked", f.table.Revoke("x", errRevoked), true)
+		require.Equal(f, "found", f.table.LoseByName("x", errLostInTest), true)
 		require.Equal(f, "took", time.Since(f.began), time.Second)
-		require.ErrorIs(f, first.Reason(), errRevoked)
-		require.ErrorIs(f, second.Reason(), errRevoked)
+		require.ErrorIs(f, first.Reason(), errLostInTest)
+		require.ErrorIs(f, second.Reason(), errLostInTest)
 		require.NoError(f, other.Err())
 		require.Equal(f, "losses", len(f.eventsOf(redlock.LockLost)), 2)
 		heldLockOf(other).Lose(nil)
-		require.Equal(f, "revoked after its loss", f.table.Revoke("y", errRevoked), false)
+		require.Equal(f, "found after its loss", f.table.LoseByName("y", errLostInTest), false)
 	})
 }
 
@@ -116,7 +116,7 @@ func TestExpiredLockIsReleasedOnlyIfItsKeysMayLiveLonger(t *testing.T) {
 		"it is lost for another reason at its end": {lease, func(f *fixture, lock *redlock.Lock) {
 			f.table.StopTimers()
 			f.sleepUntil(5 * sec)
-			heldLockOf(lock).Lose(errRevoked)
+			heldLockOf(lock).Lose(errLostInTest)
 		}, "[]"},
 		"Close comes before its timer": {lease, func(f *fixture, lock *redlock.Lock) {
 			f.table.StopTimers()
@@ -160,7 +160,7 @@ func TestUnlockOfALostLockAwaitsBothValuesOfItsDowngrade(t *testing.T) {
 func TestReleaseByValueFreesTheKeysOfALostLock(t *testing.T) {
 	runWithLocker(t, "immediately", func(f *fixture) {
 		lock := f.mustLock("x")
-		heldLockOf(lock).Lose(errRevoked)
+		heldLockOf(lock).Lose(errLostInTest)
 		require.ErrorIs(f, f.locker.Release(f.Context(), "x", lock.Value()), redlock.ErrLost)
 		f.assertSentAt(isRelease, "[0s]")
 	})
@@ -183,7 +183,7 @@ func TestLostLockIsReleasedWhenItsLastExtensionExpires(t *testing.T) {
 	runWithLocker(t, "extended", func(f *fixture) {
 		lock := f.mustLock("x", redlock.TTL(sec))
 		require.NoError(f, lock.ExtendFor(f.Context(), 5*sec))
-		heldLockOf(lock).Lose(errRevoked)
+		heldLockOf(lock).Lose(errLostInTest)
 		f.sleepUntil(6 * sec)
 		f.assertSentAt(isRelease, "[4.998s]")
 	})
