@@ -8,8 +8,7 @@
 //
 // References such as R9 point to docs/internals/rules.md. The tests use these terms from it:
 //   - The epoch is the restart guard's record on a node. Deleting it sends the node into quarantine.
-//   - A node catches up after its quarantine: it gets a token floor and a copy of the long locks, and
-//     then votes again.
+//   - A node catches up after its quarantine: it gets a token floor and a copy of the long locks, and then votes again.
 //   - A long lock has a TTL above the MaxTTL of the fleet, so a quarantine alone does not protect it.
 //   - A voter is a hash slot of a Redis Cluster that acts as a node.
 //   - In a handoff, a release gives the lock directly to the next waiter.

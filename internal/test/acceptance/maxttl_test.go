@@ -351,8 +351,7 @@ func TestRoundLongerThanAQuarantine(t *testing.T) {
 	})
 }
 
-// A delayed catch-up request carries the old MaxTTL, and arrives just after SetMaxTTL. It must not undo the
-// change.
+// A delayed catch-up request carries the old MaxTTL, and arrives just after SetMaxTTL. It must not undo the change.
 func TestLateCatchUpKeepsTheNewMaxTTL(t *testing.T) {
 	t.Parallel()
 	runOnFiveSimulatedNodes(t, func(t *fixture) {
