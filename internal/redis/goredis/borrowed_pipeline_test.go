@@ -33,22 +33,22 @@ func measureEcho(ctx context.Context, client driver.Client, limit time.Duration)
 	return time.Since(began)
 }
 
-// The application's client ignores deadlines. A driver.Patient pipeline still returns on time, because it is left
+// The application's client ignores deadlines. A deadline-only pipeline still returns on time, because it is left
 // running in the background. Only one pipeline at a time can be abandoned like this. Every pipeline takes lenderDelay,
 // and measureEcho returns how long a call with the given timeout blocks.
-func TestOnlyOnePatientPipelineIsAbandoned(t *testing.T) {
+func TestOnlyOneDeadlineOnlyPipelineIsAbandoned(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client := newSlowBorrowedClient(t, redis.NewClient(&redis.Options{Addr: "127.0.0.1:1", Dialer: refuseDial}))
-		patient := driver.Patient(t.Context())
+		deadlineOnly := driver.WithDeadlineOnly(t.Context())
 		require.Equal(t, "an ordinary pipeline", measureEcho(t.Context(), client, time.Second), lenderDelay)
-		require.Equal(t, "a patient pipeline", measureEcho(patient, client, time.Second), time.Second)
+		require.Equal(t, "a deadline-only pipeline", measureEcho(deadlineOnly, client, time.Second), time.Second)
 		client.DropIdle()
-		require.Equal(t, "a second one while the first is running", measureEcho(patient, client, time.Second), lenderDelay)
+		require.Equal(t, "a second one while the first is running", measureEcho(deadlineOnly, client, time.Second), lenderDelay)
 
 		idleRunner := client.runner.Load()
 		client.DropIdle()
 		idleRunner.awaitEnd()
-		require.Equal(t, "a patient pipeline after DropIdle", measureEcho(patient, client, time.Second), time.Second)
+		require.Equal(t, "a deadline-only pipeline after DropIdle", measureEcho(deadlineOnly, client, time.Second), time.Second)
 		time.Sleep(2 * lenderDelay)
 	})
 }
@@ -62,12 +62,12 @@ func TestCloseWaitsOnlyForThePipelinesOfARing(t *testing.T) {
 			return time.Since(began)
 		}
 		plain := newSlowBorrowedClient(t, redis.NewClient(&redis.Options{Addr: "127.0.0.1:1", Dialer: refuseDial}))
-		go measureEcho(driver.Patient(t.Context()), plain, time.Minute)
+		go measureEcho(driver.WithDeadlineOnly(t.Context()), plain, time.Minute)
 		synctest.Wait()
 		require.Equal(t, "a Client", measureClose(plain), 0)
 
 		ring := newSlowBorrowedClient(t, redis.NewRing(&redis.RingOptions{}))
-		go measureEcho(driver.Patient(t.Context()), ring, time.Minute)
+		go measureEcho(driver.WithDeadlineOnly(t.Context()), ring, time.Minute)
 		synctest.Wait()
 		require.Equal(t, "a Ring with a request", measureClose(ring), lenderDelay)
 
@@ -109,7 +109,7 @@ func TestBorrowedClientConnectsInTheBackgroundOnlyAfterATimeout(t *testing.T) {
 func TestRunnerKeepsNothingOfEarlierPipelines(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client := newSlowBorrowedClient(t, redis.NewClient(&redis.Options{Addr: "127.0.0.1:1", Dialer: refuseDial}))
-		measureEcho(driver.Patient(t.Context()), client, time.Minute)
+		measureEcho(driver.WithDeadlineOnly(t.Context()), client, time.Minute)
 		r := client.runner.Load()
 		require.Equal(t, "elements", len(r.commands)+len(r.results)+len(r.buffer), 0)
 		require.Equal(t, "the last command", r.buffer[:1][0], nil)

@@ -253,15 +253,15 @@ func TestEachRoundTripEndsAfterTheNodeTimeoutOrTheDeadline(t *testing.T) {
 	}
 }
 
-// A context marked with driver.Patient is exempt from the node timeout.
-func TestPatientPipelineWithoutADeadlineWaitsForItsReply(t *testing.T) {
+// A context marked with driver.WithDeadlineOnly is exempt from the node timeout.
+func TestDeadlineOnlyPipelineWithoutADeadlineWaitsForItsReply(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := newScriptedServer()
 		conn := mustConnect(t, newAdapter(t, redis.NewClient(server.options()), time.Second))
 		returned := make(chan error, 1)
 		startGets(t, conn, "a")
 		go func() {
-			returned <- conn.Do(driver.Patient(t.Context()), [][]any{{"get", "b"}}, make([]wire.Result, 1))
+			returned <- conn.Do(driver.WithDeadlineOnly(t.Context()), [][]any{{"get", "b"}}, make([]wire.Result, 1))
 		}()
 		time.Sleep(time.Millisecond)
 		server.reply(":1")

@@ -48,7 +48,7 @@ func (c *dedicatedConn) Exchange(ctx context.Context, commands [][]any, results 
 	if c.closed {
 		return net.ErrClosed
 	}
-	if !driver.IsPatient(ctx) {
+	if !driver.IsDeadlineOnly(ctx) {
 		ctx = roundTripLimit{Context: ctx, timeout: c.owner.timeout}
 	}
 	if c.client == nil {

@@ -42,7 +42,7 @@ func withDirectConn(t *testing.T, test func(f *directFixture)) {
 func (f *directFixture) getAndRequireBlocked(key string, wantBlocked time.Duration) (finish func() error) {
 	f.Helper()
 	began := time.Now()
-	ctx := driver.WithPassiveDeadline(driver.Patient(f.Context()), began.Add(exchangeTimeout))
+	ctx := driver.WithPassiveDeadline(driver.WithDeadlineOnly(f.Context()), began.Add(exchangeTimeout))
 	finish = f.conn.ExchangeDirectly(ctx, [][]any{{"get", key}}, f.results, func() {})
 	require.Equal(f.T, "time blocked", time.Since(began), wantBlocked)
 	return finish

@@ -114,7 +114,7 @@ func startGets(t *testing.T, conn driver.DuplexConn, keys ...string) *pendingExc
 		commands = append(commands, []any{"get", key})
 	}
 	e := &pendingExchange{returned: make(chan struct{}), results: make([]wire.Result, len(keys))}
-	ctx := driver.WithPassiveDeadline(driver.Patient(t.Context()), time.Now().Add(exchangeTimeout))
+	ctx := driver.WithPassiveDeadline(driver.WithDeadlineOnly(t.Context()), time.Now().Add(exchangeTimeout))
 	go func() {
 		defer close(e.returned)
 		e.err = conn.Exchange(ctx, commands, e.results, func() { e.writeReports.Add(1) })

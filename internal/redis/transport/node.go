@@ -148,7 +148,7 @@ func New(client driver.Client, options Options) *Node {
 	n.writeChecks.anyShardHasPermittedKey = new(atomic.Bool)
 	n.windowChanged.L = &n.mu
 	n.socketWrite.progress.L = &n.mu
-	n.deadlineOnlyCtx = driver.Patient(n.ctx)
+	n.deadlineOnlyCtx = driver.WithDeadlineOnly(n.ctx)
 	n.server, n.facts = upstream.New(n.ctx, client, upstreamAdapter{n}, upstream.Options{
 		Mutex:             &n.mu,
 		Goroutines:        &n.goroutines,

@@ -2,16 +2,16 @@ package driver
 
 import "context"
 
-// Patient marks a context whose deadline is the only time limit of [Conn.Do]. With any other context, a client may
+// WithDeadlineOnly marks a context whose deadline is the only time limit of [Conn.Do]. With any other context, a client may
 // also give up when a single round trip takes a node timeout.
-func Patient(ctx context.Context) context.Context {
-	return context.WithValue(ctx, patientContextKey{}, true)
+func WithDeadlineOnly(ctx context.Context) context.Context {
+	return context.WithValue(ctx, deadlineOnlyKey{}, true)
 }
 
-// IsPatient reports whether ctx descends from the result of [Patient].
-func IsPatient(ctx context.Context) bool { return ctx.Value(patientContextKey{}) != nil }
+// IsDeadlineOnly reports whether ctx descends from the result of [WithDeadlineOnly].
+func IsDeadlineOnly(ctx context.Context) bool { return ctx.Value(deadlineOnlyKey{}) != nil }
 
-type patientContextKey struct{}
+type deadlineOnlyKey struct{}
 
 // Interrupter is a Client that can end a wait for a reply before its deadline.
 type Interrupter interface {
