@@ -33,25 +33,25 @@ const (
 	// Epoch is the key of a node's membership record, which says from when on the node may vote (R9); see
 	// epoch.lua.
 	Epoch = libraryPrefix + "epoch"
-	// Identity is the key that records which server process had the node's data; see identify.lua.
+	// Identity is the key that records which server process had the node's data; see epoch-records.lua.
 	Identity = libraryPrefix + "identity"
 	// Follow is the key that records how the replicas of a master behind Sentinel have followed it; see
-	// replicarecords.lua.
+	// replicas.lua.
 	Follow = libraryPrefix + "follow"
 	// TTLs is the key that remembers TTLs above the MaxTTL, for as long as locks with such a TTL may
-	// still exist; see ttls.lua.
+	// still exist; see ttl-record.lua.
 	TTLs = libraryPrefix + "ttls"
 	// LongLocks is the key of the sorted set that lists the locks whose TTL is above the MaxTTL (R19); see
-	// longlist.lua.
+	// long-lock-list.lua.
 	LongLocks = libraryPrefix + "long"
-	// Tombstones is the key of the sorted set that records which long locks were released (R19); see longlist.lua.
+	// Tombstones is the key of the sorted set that records which long locks were released (R19); see long-lock-list.lua.
 	Tombstones = libraryPrefix + "tombstones"
-	// Copier is the key that names the client whose turn it is to copy long locks to the node; see copylong.lua.
+	// Copier is the key that names the client whose turn it is to copy long locks to the node; see copy-long-locks.lua.
 	Copier = libraryPrefix + "copier"
 	// Placeholders is the key of the sorted set that lists the MinHolds that outlast a quarantine (R11); see
 	// placeholders.lua.
 	Placeholders = libraryPrefix + "placeholders"
-	// PlaceholderCopier is like [Copier], for placeholders; see copyplaceholders.lua.
+	// PlaceholderCopier is like [Copier], for placeholders; see copy-placeholders.lua.
 	PlaceholderCopier = libraryPrefix + "placeholdercopier"
 	// Counters is the key of the sorted set that holds the token counters (R10).
 	Counters = libraryPrefix + "tokens"
@@ -61,12 +61,12 @@ const (
 	// Witness is the key whose encoding reveals a restart or failover where scripts may not call INFO; see
 	// witness.lua.
 	Witness = libraryPrefix + "witness"
-	// Owner is the key that names the last server known to be the only master of a hash slot (R18); see owner.lua. No
+	// Owner is the key that names the last server known to be the only master of a hash slot (R18); see owner-record.lua. No
 	// other key may begin with the same letter, because docs/internals/servers.md has an ACL pattern that denies it by that.
 	Owner = libraryPrefix + "owner"
-	// RollCall is the key by which clients take turns at the roll call of a hash slot; see rollcall.lua.
+	// RollCall is the key by which clients take turns at the roll call of a hash slot; see roll-call.lua.
 	RollCall = libraryPrefix + "rollcall"
-	// Received is the key that stores how many bytes a master has received by replication; see identity.lua.
+	// Received is the key that stores how many bytes a master has received by replication; see quarantine.lua.
 	Received = libraryPrefix + "received"
 )
 
@@ -81,7 +81,7 @@ const (
 	// but the time at which the node's quarantine began: a client's time in ms, negated.
 	QuarantineStartMember = "began"
 	// FloorMember is a special member of the sorted set [Counters]. Its score is the node's highest token floor; see
-	// floor.lua.
+	// token-floor.lua.
 	FloorMember = "floor"
 )
 
@@ -102,7 +102,7 @@ func isReserved(key string) bool {
 	return slices.Contains(NodeKeys(), key) || strings.HasPrefix(key, QueuePrefix) || strings.HasPrefix(key, ReadersPrefix)
 }
 
-// Queue returns the key of a lock's queue of waiters. The Lua function queue_key in keynames.lua computes
+// Queue returns the key of a lock's queue of waiters. The Lua function queue_key in derived-keys.lua computes
 // the same key.
 func Queue(lockKey string) string {
 	if !hasHashTag(lockKey) {

@@ -39,7 +39,7 @@ const wrongTypePrefix = "WRONGTYPE"
 // IsWrongType reports whether a server has refused a command because a key has another type.
 func IsWrongType(err error) bool { return lookUpServerError(err).prefix == wrongTypePrefix }
 
-// withQuotedKey quotes and truncates the key that acquireall.lua appends to a WRONGTYPE reply, because a key may have
+// withQuotedKey quotes and truncates the key that acquire-all.lua appends to a WRONGTYPE reply, because a key may have
 // 64 KiB and contain control characters. It returns any other error unchanged.
 func withQuotedKey(err error) error {
 	const endOfReply = "wrong kind of value"

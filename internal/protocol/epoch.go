@@ -8,7 +8,7 @@ import (
 )
 
 // EpochRecord is a node's epoch, the fleet membership record stored on the node. This type is for diagnostics only. The
-// server-side script vote.lua determines whether the node votes.
+// server-side script check-vote.lua determines whether the node votes.
 type EpochRecord struct {
 	// Identity is the node's master_replid at the time the epoch was written. The epoch is invalid if the master_replid
 	// has since changed.

@@ -169,7 +169,7 @@ func FindTombstoneOf(req *Request) FindTombstone {
 	return FindTombstone{Key: req.Key, Value: req.Value}
 }
 
-// Tombstone is the reply to a FindTombstone. Its numbers are those of findtombstones.lua.
+// Tombstone is the reply to a FindTombstone. Its numbers are those of find-tombstones.lua.
 type Tombstone int64
 
 const (

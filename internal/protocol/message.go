@@ -52,7 +52,7 @@ type Message struct {
 	FreeSlots int
 }
 
-// ParseMessage parses a message as the Lua function publish in messages.lua writes it. The text has the
+// ParseMessage parses a message as the Lua function publish in queue.lua writes it. The text has the
 // fields of Message in order, each preceded by its length and a colon. FreeSlots stands in the place of Token.
 // ok is false for any other text.
 func ParseMessage(text string) (message Message, ok bool) {

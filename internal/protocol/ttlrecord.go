@@ -9,7 +9,7 @@ import (
 const longLocksSuffix = ".0"
 
 // RecordedTTL is a member of a node's TTL record: the sorted set of the TTLs above the MaxTTL that locks may still
-// have. Like [EpochRecord], it serves only for reports to operators. The scripts read the record with ttls.lua.
+// have. Like [EpochRecord], it serves only for reports to operators. The scripts read the record with ttl-record.lua.
 type RecordedTTL struct {
 	TTL time.Duration
 	// IsOfLongLocks is true if the locks with this TTL are listed and copied (R19). Otherwise they began before the

@@ -169,8 +169,9 @@ func (c borrowedConn) Do(ctx context.Context, commands [][]any, results []wire.R
 
 func (borrowedConn) Close(bool) {}
 
-// runUntilDeadline runs a pipeline, and returns by the deadline of a deadline-only context. That may leave the pipeline behind
-// in the runner. Until it has ended, further pipelines block their callers, so that the transport's limit on those applies.
+// runUntilDeadline runs a pipeline, and returns by the deadline of a deadline-only context. That may leave the
+// pipeline behind in the runner. Until it has ended, further pipelines block their callers, so that the transport's
+// limit on those applies.
 func (b *borrowedClient) runUntilDeadline(ctx context.Context, commands [][]any, results []wire.Result) error {
 	if runner := b.runner.Load(); driver.IsDeadlineOnly(ctx) && runner.reserve() {
 		return runner.run(ctx, commands, results)

@@ -47,7 +47,7 @@ func TestWhichClientsListen(t *testing.T) {
 	})
 }
 
-// encodeMessage encodes a message in the same way as the function publish in messages.lua.
+// encodeMessage encodes a message in the same way as the function publish in queue.lua.
 func encodeMessage(parts ...string) (text string) {
 	for _, p := range parts {
 		text += fmt.Sprint(len(p), ":", p)

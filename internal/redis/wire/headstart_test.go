@@ -27,7 +27,7 @@ end
 const longAfterSave = 1100 * time.Millisecond
 
 // watcher is a client that periodically checks a new server. The time that it has watched the server counts towards the
-// first quarantine, as a "head start" (see lua/lib/headstart.lua). The server is real, but its scripts see a simulated
+// first quarantine, as a "head start" (see lua/guard/head-start.lua). The server is real, but its scripts see a simulated
 // clock.
 type watcher struct {
 	t      *testing.T

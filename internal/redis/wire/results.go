@@ -104,7 +104,7 @@ func restoreKeys(reply *protocol.Reply, space keyspace.NodeSpace) {
 }
 
 // ParseAbstention parses an abstention: a script's result that says why the node does not vote. All
-// scripts use the same form for it; see vote.lua and promotion.lua. ok is false for any other result.
+// scripts use the same form for it; see check-vote.lua and check-old-master.lua. ok is false for any other result.
 func ParseAbstention(result any, rules *protocol.Rules) (reply protocol.Reply, ok bool) {
 	if _, isList := result.([]any); !isList {
 		return protocol.Reply{}, false // Most results are numbers, and should cost little.
@@ -204,7 +204,7 @@ func parsePoll(req *protocol.Request, result any) (reply protocol.Reply, ok bool
 	return poll.Reply(), slotsInRange(poll.FreeSlots, req.Slots)
 }
 
-// parsePollOfHeldLock reads the result of pollfast.lua.
+// parsePollOfHeldLock reads the result of poll-fast.lua.
 func parsePollOfHeldLock(result any) (reply protocol.Reply, ok bool) {
 	var poll protocol.PollReply
 	if unpackList(result, &poll.Now, &poll.NextExpiry, &poll.Holder) {

@@ -9,7 +9,7 @@ import (
 
 var rollCallScript = newScript(voteLua, include("ttl-record", "roll-call"))
 
-// RollCallStep says what a client wants of rollcall.lua.
+// RollCallStep says what a client wants of roll-call.lua.
 type RollCallStep string
 
 const (
@@ -41,7 +41,7 @@ const (
 	RollCallVotes RollCallState = "votes"
 )
 
-// RollCall is a request to rollcall.lua (R18). It is no operation of package protocol, because only the transport of a
+// RollCall is a request to roll-call.lua (R18). It is no operation of package protocol, because only the transport of a
 // hash slot sends it, outside the order of other requests.
 type RollCall struct {
 	Step RollCallStep
@@ -66,7 +66,7 @@ func (r RollCall) Command(rules *protocol.Rules, receipt Receipt) []any {
 	}
 }
 
-// RollCallReply is the result of rollcall.lua.
+// RollCallReply is the result of roll-call.lua.
 type RollCallReply struct {
 	// State is empty if the result could not be read.
 	State RollCallState

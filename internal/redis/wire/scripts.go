@@ -59,7 +59,7 @@ var (
 	)
 
 	// evictionChecksLua defines eviction_checks for the fast path of an acquire, whose ARGV[5] is the eviction state.
-	// It returns the functions of evictioncount.lua. Like ask_replicas, it is false unless it is needed.
+	// It returns the functions of eviction-count.lua. Like ask_replicas, it is false unless it is needed.
 	evictionChecksLua = join(
 		literal("local eviction_checks = ARGV[5] == 'may' and function()\n"),
 		include("eviction-count"),
@@ -108,7 +108,7 @@ var (
 	afterFastPathLua = join(lazyVoteAfterDoubtLua, include("guard", "readers", "queue-key", "derived-keys", "queue"))
 
 	// lazyQueueLua is a variant of queueLua that defines the queue functions only when the script calls
-	// queue_functions(). An acquire needs them only if there are readers or waiters. queuekey.lua must come before it.
+	// queue_functions(). An acquire needs them only if there are readers or waiters. queue-key.lua must come before it.
 	lazyQueueLua = defineLazily("queue_functions", include("readers", "derived-keys", "publish", "queue"),
 		"acquire_shared", "add_more_readers", "is_left_to_waiter")
 

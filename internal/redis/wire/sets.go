@@ -1,6 +1,6 @@
 package wire
 
-// This file has the arguments and the result of acquireall.lua.
+// This file has the arguments and the result of acquire-all.lua.
 
 import (
 	"github.com/quorumlock/redlock/internal/protocol"

@@ -29,7 +29,7 @@ const (
 	// sentinelVariant is like namespaceVariant, for a master that needs its replicas to vote; see replicas.lua.
 	sentinelVariant
 	// unguardedVariant is like defaultVariant, for a client without the restart guard. Only such a client
-	// uses a cluster other than by voters, so the prelude includes crossslot.lua.
+	// uses a cluster other than by voters, so the prelude includes cross-slot.lua.
 	unguardedVariant
 	// unguardedNamespaceVariant is like unguardedVariant, and takes the namespace.
 	unguardedNamespaceVariant
@@ -62,7 +62,7 @@ func variantFor(rules *protocol.Rules) variant {
 // takesNamespace reports whether the namespace follows the other arguments of a script.
 func (v variant) takesNamespace() bool { return v != defaultVariant && v != unguardedVariant }
 
-// mayCrossHashSlots reports whether a script may run on a cluster with keys in several hash slots; see crossslot.lua.
+// mayCrossHashSlots reports whether a script may run on a cluster with keys in several hash slots; see cross-slot.lua.
 // A client that asks for the witness gets its variant also without the guard.
 func (v variant) mayCrossHashSlots() bool {
 	return v == unguardedVariant || v == unguardedNamespaceVariant || v == witnessVariant

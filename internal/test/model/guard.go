@@ -33,7 +33,7 @@ type identityRecord struct{ run, identity string }
 
 func decimal(n int64) string { return strconv.FormatInt(n, 10) }
 
-// checkVote mirrors check_vote in vote.lua. If the server may not vote, it returns an abstention, which is the script
+// checkVote mirrors check_vote in check-vote.lua. If the server may not vote, it returns an abstention, which is the script
 // result that gives the reason. Otherwise it returns nil and the token floor. A simulated server is always a master.
 func (s *Server) checkVote(n int) (abstention []any, floor uint64) {
 	ep := &s.Data.epoch
@@ -129,7 +129,7 @@ func (s *Server) isWaiting(rules *node.Rules) bool {
 	return reasonOf(abstention) == "quarantine" || reasonOf(abstention) == "behind"
 }
 
-// status mirrors report_status in status.lua.
+// status mirrors report_status in report-status.lua.
 func (s *Server) status(abstention []any) []any {
 	maxTTL := s.Data.epoch.maxTTL
 	status := []any{maxTTL, boolResult(abstention == nil), s.longestTTL(maxTTL), s.longLockTTL()}
@@ -161,17 +161,17 @@ func (s *Server) LowerFloor(by time.Duration) {
 	s.Data.counters[keptFloor] = s.Data.epoch.floor
 }
 
-// keptFloor is the member of the counters that floor.lua writes. Unlike there, it must differ from every lock key.
+// keptFloor is the member of the counters that token-floor.lua writes. Unlike there, it must differ from every lock key.
 const keptFloor = keyspace.Counters + ":" + keyspace.FloorMember
 
-// keepFloor mirrors keep_floor in floor.lua.
+// keepFloor mirrors keep_floor in token-floor.lua.
 func (s *Server) keepFloor() {
 	if s.Data.epoch.caughtUp {
 		s.Data.counters[keptFloor] = max(s.Data.counters[keptFloor], s.Data.epoch.floor)
 	}
 }
 
-// admit starts the quarantine of a server with new data, as admit.lua does.
+// admit starts the quarantine of a server with new data, as start-quarantine.lua does.
 func (s *Server) admit(rules *node.Rules, req protocol.Admit) any {
 	maxTTL := cmp.Or(s.Data.epoch.maxTTL, toMillis(rules.MaxTTL))
 	abstention, _ := s.checkVote(rules.N)
@@ -200,7 +200,7 @@ func (s *Server) admit(rules *node.Rules, req protocol.Admit) any {
 	return s.status(abstention)
 }
 
-// identify records which process has the data, as identify.lua does.
+// identify records which process has the data, as epoch-records.lua does.
 func (s *Server) identify(behindSentinel bool) {
 	run := s.RunID
 	if behindSentinel || s.Data.identityRecord == (identityRecord{identity: s.Identity}) { // Behind Sentinel the record names no process.
@@ -210,8 +210,8 @@ func (s *Server) identify(behindSentinel bool) {
 	s.Data.watch = watchRecord{}
 }
 
-// checkOldMaster mirrors check_old_master in promotion.lua. It returns an abstention if the master that this server has
-// replaced may grant a key that lives here for another left ms, and otherwise nil.
+// checkOldMaster mirrors check_old_master in check-old-master.lua. It returns an abstention if the master that
+// this server has replaced may grant a key that lives here for another left ms, and otherwise nil.
 func (s *Server) checkOldMaster(rules *node.Rules, left int64) []any {
 	lag := toMillis(rules.Lag)
 	if lag == 0 {

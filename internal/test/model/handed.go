@@ -15,7 +15,7 @@ type agentInQueue struct {
 	agent  agent
 }
 
-// handedKeys lists the permits of a large semaphore that were handed to one agent; see handed.lua.
+// handedKeys lists the permits of a large semaphore that were handed to one agent; see handed-off-permits.lua.
 type handedKeys struct {
 	// newestFirst is never changed in place, because copies of the data share it.
 	newestFirst []handedKey

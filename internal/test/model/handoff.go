@@ -9,7 +9,7 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-// handoff releases a key and gives it to a waiter, as pass.lua does.
+// handoff releases a key and gives it to a waiter, as handoff.lua does.
 func (s *Server) handoff(rules *node.Rules, req protocol.Handoff) any {
 	s.liftBarrier(req.Key)
 	s.endLongLock(req.Key, req.Value, protocol.TombstoneOfRelease)
@@ -94,7 +94,7 @@ func withSuffix(value, suffix string) string {
 	return protocol.Stem(value) + suffix
 }
 
-// handoffToken returns the token of a handoff. new_token in pass.lua explains why a permit keeps
+// handoffToken returns the token of a handoff. new_token in handoff.lua explains why a permit keeps
 // the proposed one.
 func (s *Server) handoffToken(rules *node.Rules, req protocol.Handoff, floor uint64, permitFromHolder bool) int64 {
 	if rules.Fencing && permitFromHolder && floor < req.ProposedToken && req.ProposedToken <= s.tokenCap() {
@@ -105,7 +105,7 @@ func (s *Server) handoffToken(rules *node.Rules, req protocol.Handoff, floor uin
 }
 
 // findServedAndCompetitor returns the waiter that the agent of an entry will serve, and the ticket of the
-// first waiter of another Locker; see pass.lua.
+// first waiter of another Locker; see handoff.lua.
 func (q *queue) findServedAndCompetitor(named queueEntry, slot int) (served string, competitor uint64) {
 	behindCompetitor := 0
 	for _, entry := range q.inLine() {
@@ -126,7 +126,7 @@ func (q *queue) findServedAndCompetitor(named queueEntry, slot int) (served stri
 	return served, competitor
 }
 
-// hasTooManyUnconfirmed and recordHandoff mirror unconfirmed.lua.
+// hasTooManyUnconfirmed and recordHandoff mirror unconfirmed-permits.lua.
 func (q *queue) hasTooManyUnconfirmed(a agent, slotCount int, nowMillis int64) bool {
 	state := q.agents[a]
 	sinceFirst := nowMillis - state.expires + toMillis(protocol.PermitConfirmationTimeout)
@@ -151,7 +151,7 @@ func (q *queue) recordHandoff(giver, receiver agent, nowMillis int64) {
 	}
 }
 
-// relay asks the other Lockers that wait for a key to release a value, as relay.lua does.
+// relay asks the other Lockers that wait for a key to release a value, as relay-release.lua does.
 func (s *Server) relay(req protocol.Relay) any {
 	key := keyspace.Queue(req.Key)
 	if family, _, isSlot := slotOf(req.Key); isSlot {

@@ -8,7 +8,7 @@ import (
 // watchLife is how long in ms a watchRecord outlives a check.
 const watchLife = 3000
 
-// watchRecord records since when clients have watched a server without an epoch; see headstart.lua. Its times are in
+// watchRecord records since when clients have watched a server without an epoch; see head-start.lua. Its times are in
 // ms. The model always stores the record on the server, as the scripts do if the database is not empty.
 type watchRecord struct {
 	identity string

@@ -20,7 +20,7 @@ func (s *Server) listsPlaceholder(entry protocol.Entry) bool {
 	return isListed
 }
 
-// endPlaceholder replaces the entry of a placeholder by a tombstone, as force.lua does.
+// endPlaceholder replaces the entry of a placeholder by a tombstone, as force-release.lua does.
 func (s *Server) endPlaceholder(entry protocol.Entry) {
 	if s.listsPlaceholder(entry) {
 		s.Data.tombstones[tombstone{Entry: entry, kind: protocol.TombstoneOfForce}] = s.Data.placeholders[entry]
@@ -28,7 +28,7 @@ func (s *Server) endPlaceholder(entry protocol.Entry) {
 	}
 }
 
-// purgePlaceholders removes the expired entries, as watch.lua and list_placeholder do.
+// purgePlaceholders removes the expired entries, as periodic-check.lua and list_placeholder do.
 func (s *Server) purgePlaceholders() {
 	maps.DeleteFunc(s.Data.placeholders, func(_ protocol.Entry, expires int64) bool { return expires < s.nowMillis() })
 }
@@ -41,7 +41,7 @@ func (s *Server) withPlaceholderFlag(result []any) []any {
 	return append(result, resultYes)
 }
 
-// holdsOnlyPlaceholders mirrors holds_only_placeholders in copylong.lua.
+// holdsOnlyPlaceholders mirrors holds_only_placeholders in copy-long-locks.lua.
 func (s *Server) holdsOnlyPlaceholders(key string) bool {
 	holder, _ := s.lookup(key)
 	values := []any{holder.value}
@@ -52,7 +52,7 @@ func (s *Server) holdsOnlyPlaceholders(key string) bool {
 	return len(values) > 0 && !slices.ContainsFunc(values, isLock)
 }
 
-// copyPlaceholders mirrors copyplaceholders.lua.
+// copyPlaceholders mirrors copy-placeholders.lua.
 func (s *Server) copyPlaceholders(req protocol.CopyPlaceholders) any {
 	copier := &s.Data.placeholderCopier
 	hasTurn := s.nowMillis() > copier.expires || copier.value == req.Copier

@@ -90,7 +90,7 @@ func healthyNode(number, fleetSize int) *nodeReport {
 	}
 }
 
-// setVote makes a node abstain for one of the reasons in vote.lua, and updates its epoch to match.
+// setVote makes a node abstain for one of the reasons in check-vote.lua, and updates its epoch to match.
 func setVote(t *testing.T, n *nodeReport, reason string) {
 	switch reason {
 	case "new":

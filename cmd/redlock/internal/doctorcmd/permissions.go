@@ -64,7 +64,7 @@ func (n *nodeReport) probePermissions(ctx context.Context, client *redis.Client,
 	results, _ := goredis.ExecPipeline(ctx, pipe)
 	for _, result := range results {
 		n.recordCommandError(result.Name(), result.Err())
-		// ZREM shows whether the node takes writes, as in voter.lua.
+		// ZREM shows whether the node takes writes, as in check-voter.lua.
 		if result.Name() == "zrem" {
 			n.refusesWrites = result.Err() != nil
 		}

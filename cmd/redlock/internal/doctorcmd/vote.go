@@ -13,7 +13,7 @@ import (
 	"github.com/quorumlock/redlock/internal/nodeerror"
 )
 
-// This file asks a node whether it votes, and explains the answer. The rule itself is in vote.lua alone.
+// This file asks a node whether it votes, and explains the answer. The rule itself is in check-vote.lua alone.
 
 // askVote records the node's answer for a Locker with these flags.
 func (n *nodeReport) askVote(ctx context.Context, client *redis.Client) {

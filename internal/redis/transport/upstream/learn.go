@@ -62,7 +62,7 @@ func (s *Server) learnFromCheckLocked(reply *protocol.Reply, result wire.Result)
 		return
 	}
 	if mayBeNew := reply.Err == nil && reply.MaxTTL == 0; mayBeNew {
-		// The request lets this time count towards the server's quarantine (headstart.lua). Nobody is told of that
+		// The request lets this time count towards the server's quarantine (head-start.lua). Nobody is told of that
 		// quarantine before a lock asks for the server's vote, since Bootstrap may skip it.
 		admit := s.guard.newAdmit()
 		admit.GivesHeadStart = true

@@ -10,7 +10,7 @@ import (
 	"github.com/quorumlock/redlock/internal/redis/wire"
 )
 
-// rollCallInterval is the time between two looks at a quarantine. It is as long as a turn lasts in rollcall.lua.
+// rollCallInterval is the time between two looks at a quarantine. It is as long as a turn lasts in roll-call.lua.
 const rollCallInterval = 500 * time.Millisecond
 
 // rollCallState is what a hash slot remembers about its roll calls (R18).
@@ -157,7 +157,7 @@ func (s *slot) callRoll(ctx context.Context, conn driver.Conn, turn wire.RollCal
 	return err
 }
 
-// sendRollCall runs rollcall.lua, and records what its reply says.
+// sendRollCall runs roll-call.lua, and records what its reply says.
 func (s *slot) sendRollCall(ctx context.Context, conn driver.Conn, req wire.RollCall) (wire.RollCallReply, error) {
 	s.mu.Lock()
 	req.KnownOwner = s.rollCalls.knownOwner

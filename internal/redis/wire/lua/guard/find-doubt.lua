@@ -1,5 +1,5 @@
 -- This file is the first step of check_vote (R9). The fast path of an acquire takes this step too. Behind Sentinel
--- it settles the doubt 'replicas' with check_replicas, and it leaves every other doubt to the general path.
+-- it resolves the doubt 'replicas' with check_replicas, and it leaves every other doubt to the general path.
 
 -- replicas_have_agreed is true if check_replicas has let the fast path vote. If the fast path gives up later, it may
 -- have set keys already, so check_vote must not ask again. A second check could refuse, because the first may have

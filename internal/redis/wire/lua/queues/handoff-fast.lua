@@ -1,7 +1,7 @@
 -- This is the fast path of handoff.lua, which describes the keys, the arguments and the result. It comes
 -- first in the script, for the same reason as acquire-fast.lua does.
 --
--- It hands a lock over to the agent of the first waiter, if that waiter is a single writer, or releases a lock
+-- It hands a lock off to the agent of the first waiter, if that waiter is a single writer, or releases a lock
 -- for which nobody waits. It applies if all of this holds, and otherwise leaves the key and the queue as they are:
 --   - The key is no permit (see handoff-permit-fast.lua), and holds the holder's value.
 --   - The node has no long locks and no eviction policy. For a handoff it must also vote.

@@ -1,6 +1,6 @@
 -- This is the fast path of handoff.lua for permits. It comes after handoff-fast.lua, so that a lock does not pay for it.
 --
--- It hands a permit over to the agent of a waiter. It applies if all of this holds, and otherwise leaves the key and
+-- It hands a permit off to the agent of a waiter. It applies if all of this holds, and otherwise leaves the key and
 -- the queue as they are:
 --   - The key holds the holder's value.
 --   - The node votes, and has no long locks and no eviction policy.

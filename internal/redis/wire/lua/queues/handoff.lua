@@ -1,8 +1,8 @@
--- This script releases a key and hands it over to a waiter (R9, R10, R13). The handoff happens only
+-- This script releases a key and hands it off to a waiter (R9, R10, R13). The handoff happens only
 -- if this node may vote, and if the waiter's Locker is still in the queue and subscribed. The waiter
 -- also gets a key that is free because the holder never had this node.
 --
--- The waiter may have died. So no key is handed over for longer than the MaxTTL, and a Locker gets only
+-- The waiter may have died. So no key is handed off for longer than the MaxTTL, and a Locker gets only
 -- so many permits that it has not confirmed; see unconfirmed-permits.lua. Otherwise the key is released, and the
 -- waiter is woken.
 --

@@ -1,4 +1,4 @@
--- This script removes a waiter from the queue of a lock, and releases the key if it was handed over to
+-- This script removes a waiter from the queue of a lock, and releases the key if it was handed off to
 -- that waiter. A waiter that has taken the lock keeps it, because this request may arrive late, after
 -- an extension.
 --

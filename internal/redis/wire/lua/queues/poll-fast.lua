@@ -4,7 +4,7 @@
 -- It serves the poll that a waiter repeats for as long as it waits, and the one that removes its entry.
 -- It applies if all of this holds, and otherwise leaves the queue as it is:
 --   - A writer holds the lock, and the node votes.
---   - The request has at most one entry, and the lock was not handed over to that entry.
+--   - The request has at most one entry, and the lock was not handed off to that entry.
 --   - The request has no message for other Lockers.
 --   - That entry and the first other one in the queue are of writers, and not of sets.
 --   - No member of the queue has lapsed.

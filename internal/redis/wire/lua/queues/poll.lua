@@ -23,7 +23,7 @@
 --             holder: for a lock, the value in its key, or ''
 --             free: the list of free slots; a free lock is slot 0
 --             others: the first entries of other waiters, each followed by its ticket
---             handed: keys that may have been handed over, each followed by its value: the lock if one of
+--             handed: keys that may have been handed off, each followed by its value: the lock if one of
 --               the entries has it, or the Locker's permits; of more than 100 slots see handed-off-permits.lua
 
 local key = KEYS[1]
@@ -230,7 +230,7 @@ local function poll_semaphore(own_entries)
   return free, left, others
 end
 
--- find_handed_lock returns the key and its value if the lock was handed over to one of these entries.
+-- find_handed_lock returns the key and its value if the lock was handed off to one of these entries.
 local function find_handed_lock(own_entries)
   for entry in pairs(own_entries) do
     if stem_of(value_of(entry)) == stem_of(holder) then

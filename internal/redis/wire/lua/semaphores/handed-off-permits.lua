@@ -1,4 +1,4 @@
--- Scripts that hand permits over, or look for those, include this file (R13). A poll cannot read all
+-- Scripts that hand permits off, or look for those, include this file (R13). A poll cannot read all
 -- slots of a large semaphore. So each agent of one has a sorted set with the keys that it was handed, and
 -- the time of the handoff in ms as the score.
 

@@ -1,6 +1,6 @@
 -- The handoff script includes this file, so that a Locker that has died does not get all permits of a semaphore (R13).
 --
--- A permit that was handed over is unconfirmed until its Locker polls. Two limits apply meanwhile:
+-- A permit that was handed off is unconfirmed until its Locker polls. Two limits apply meanwhile:
 --   - The Locker's agent lapses soon after its first unconfirmed permit, and only an agent gets permits.
 --   - The agent gets at most half of the permits, or three quarters within the first 20 ms, and at least three. A busy
 --     semaphore would otherwise lose all before the agent lapses. Lower limits would slow healthy Lockers down.
