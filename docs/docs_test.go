@@ -55,7 +55,7 @@ func mustGlob(t *testing.T, pattern string) []string {
 func mustParsePages(t *testing.T) map[string]page {
 	all := map[string]page{}
 	var paths []string
-	for _, directory := range []string{".", "docs", "docs/internals", "docs/internals/spec", "examples"} {
+	for _, directory := range []string{".", "docs", "docs/internals", "docs/internals/spec", "examples", "internal/redis/wire/lua"} {
 		paths = append(paths, mustGlob(t, directory+"/*.md")...)
 	}
 	for _, path := range paths {
