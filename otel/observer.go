@@ -2,13 +2,12 @@
 //
 //	observe, err := redlockotel.Observer()
 //	…
-//	locker, err := redlock.Open(urls, redlock.WithKeyPrefix("lock:"), redlock.WithObserver(observe))
+//	locker, err := redlock.Open(urls, append(options, redlock.WithObserver(observe))...)
 //
 // If the Locker uses a go-redis client that is instrumented with redisotel, add [redlock.WithoutHooks]. Otherwise,
 // every pipeline that the Locker sends starts a separate trace, regardless of whether the request is sampled.
 //
-//	locker, err := redlock.NewUniversal(client, redlock.WithKeyPrefix("lock:"),
-//		redlock.WithoutHooks(), redlock.WithObserver(observe))
+//	locker, err := redlock.NewUniversal(client, append(options, redlock.WithoutHooks(), redlock.WithObserver(observe))...)
 //
 // # Metrics
 //

@@ -2,7 +2,7 @@
 //
 //	metrics := redlockprometheus.New()
 //	prometheus.MustRegister(metrics)
-//	locker, err := redlock.Open(urls, redlock.WithKeyPrefix("lock:"), redlock.WithObserver(metrics.Observe))
+//	locker, err := redlock.Open(urls, append(options, redlock.WithObserver(metrics.Observe))...)
 //
 // The package directory also contains a Grafana dashboard (dashboard.json) and alerting rules (alerts.yml).
 //

@@ -8,7 +8,7 @@ import (
 
 // SplitNodes splits a string into a list of addresses for [Open]. The redlock command uses it to parse REDLOCK_NODES:
 //
-//	locker, err := redlock.Open(redlock.SplitNodes(os.Getenv("REDLOCK_NODES")), redlock.WithKeyPrefix("lock:"))
+//	locker, err := redlock.Open(redlock.SplitNodes(os.Getenv("REDLOCK_NODES")), options...)
 //
 // Addresses can be separated by commas, semicolons, whitespace or newlines, or given as a JSON array with one address
 // per string. Quotes around addresses, square brackets around the list and a byte order mark are removed. A comma is

@@ -24,7 +24,7 @@ func ExampleBootstrapThrowAway() {
 		log.Fatal(err)
 	}
 
-	locker, err := redlock.NewUniversal(client)
+	locker, err := redlock.NewUniversal(client, redlock.WithKeyPrefix("lock:"))
 	if err != nil {
 		log.Fatal(err)
 	}

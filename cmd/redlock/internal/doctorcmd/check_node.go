@@ -100,7 +100,7 @@ func (r *fleetReport) checkReplication(n *nodeReport) {
 		r.addFinding(warning, n, "the server has a replica. A failover behind this address is safe for locks within "+
 			"the MaxTTL if no client can write to the old master after the switch. Otherwise a lock can have two "+
 			"holders. To rule that out, use masters without replicas, or connect through Sentinel if you run it "+
-			"(redis+sentinel://HOST:26379/NAME). See docs/servers.md#failover-behind-one-endpoint")
+			"(redis+sentinel://HOST:26379/NAME). See docs/safety.md#failover-behind-one-endpoint")
 	}
 }
 

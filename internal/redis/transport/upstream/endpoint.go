@@ -24,7 +24,7 @@ const (
 
 var errHasReplicas = errors.New("the master has replicas but is not accessed through Sentinel: " +
 	"a failover is safe for locks within the MaxTTL if no client can write to the old master after the switch, " +
-	"and otherwise a lock can have two holders (see docs/servers.md#failover-behind-one-endpoint); " +
+	"and otherwise a lock can have two holders (see docs/safety.md#failover-behind-one-endpoint); " +
 	"to rule that out, use masters without replicas, or connect through Sentinel if you run it " +
 	"(redis+sentinel://HOST:26379/NAME, or redis.NewFailoverClient)")
 
