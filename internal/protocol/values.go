@@ -17,7 +17,7 @@ import (
 //	"*" and a number         only while waiting as part of a set: the slots that the set needs
 //	":" and metadata         only if the user gave any
 //
-// queue.lua, queue.lua and readers.lua read the same parts.
+// The Lua scripts read the same parts.
 const (
 	// LockerIDLength is the length of the Locker's ID, with which every value begins.
 	LockerIDLength = 11

@@ -1,7 +1,7 @@
 // Package wire translates between the requests of package protocol and Redis commands. It does no I/O.
 //
-// Each operation is one Lua script, which is assembled from the files that lua/README.md describes. The table in
-// operations.go maps each operation to its script:
+// Each operation, other than a plain INFO, is one Lua script. lua/README.md describes how the scripts are assembled. The
+// table in operations.go maps each operation to its script:
 //
 //   - An [Encoder] writes the EVALSHA command for a request, and [ParseCommand] parses such a command. Both use the
 //     operation's argument function, so they stay consistent.

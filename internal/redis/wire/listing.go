@@ -45,6 +45,9 @@ func LuaFiles() []LuaFile {
 		name := strings.TrimSuffix(path.Base(file), ".lua")
 		text := luaConstantReplacer.Replace(readLuaFile(name))
 		code := loadLuaFile(name)
+		if code == "" { // A file that has only comments appears in no script.
+			continue
+		}
 		files = append(files, LuaFile{Path: file, Text: text, Code: code})
 		if withoutNamespace(code) != code {
 			files = append(files, LuaFile{Path: file, Text: withoutNamespace(text), Code: withoutNamespace(code)})

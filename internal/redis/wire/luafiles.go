@@ -86,6 +86,7 @@ var luaConstantReplacer = newLuaConstantReplacer()
 func newLuaConstantReplacer() *strings.Replacer {
 	pairs := []string{
 		"${locker_id_length}", strconv.Itoa(protocol.LockerIDLength),
+		"${locker_id_pattern}", strings.Repeat(".", protocol.LockerIDLength),
 		"${reader_mark_position}", strconv.Itoa(protocol.LockerIDLength + 1), // Lua counts from 1.
 		"${stem_length}", strconv.Itoa(protocol.StemLength),
 		"${readers_marker}", protocol.ReadersMarker,

@@ -46,7 +46,7 @@ func TestEveryLuaFileIsUsed(t *testing.T) {
 	for _, file := range mustReadLuaFiles(t) {
 		code := loadLuaFile(file.name)
 		includesFile := func(script string) bool { return strings.Contains(script, code) }
-		if !slices.ContainsFunc(scripts, includesFile) {
+		if code == "" || !slices.ContainsFunc(scripts, includesFile) {
 			t.Errorf("no script of sourcesOf includes %s", file.path)
 		}
 	}

@@ -7,9 +7,9 @@ import (
 	"github.com/quorumlock/redlock/internal/protocol"
 )
 
-// variant selects one of the forms in which a script is sent. The forms differ only in their prelude, which
+// variant selects one of the forms in which a script is sent. Each form has its own prelude, which
 // defines the local variables namespace, in_cluster and behind_sentinel, and the function read_info. On a hash slot,
-// namespace ends with the slot's tag.
+// namespace ends with the slot's tag. A form without a namespace also omits it from the keys.
 //
 // The namespace is an argument rather than a part of the source, because a server caches each distinct source
 // permanently. Most clients have no namespace, and their variant saves the server that argument.

@@ -7,6 +7,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"iter"
 	"log"
@@ -50,11 +51,17 @@ func annotatedScript(args []string) (string, error) {
 	}
 	rules, isVariant := rulesByVariant[variant]
 	scripts := annotatedScripts(&rules)
-	if isVariant && (len(args) == 1 || len(args) == 2) && scripts[args[0]] != "" {
-		return scripts[args[0]], nil
-	}
-	return "", fmt.Errorf("usage: printscript SCRIPT [VARIANT]\n\nScripts: %s\n\nVariants: %s",
+	usage := fmt.Sprintf("usage: printscript SCRIPT [VARIANT]\n\nScripts: %s\n\nVariants: %s",
 		listNames(maps.Keys(scripts)), listNames(maps.Keys(rulesByVariant)))
+	switch {
+	case len(args) == 0 || len(args) > 2:
+		return "", errors.New(usage)
+	case !isVariant:
+		return "", fmt.Errorf("unknown variant %q\n\n%s", variant, usage)
+	case scripts[args[0]] == "":
+		return "", fmt.Errorf("unknown script %q\n\n%s", args[0], usage)
+	}
+	return scripts[args[0]], nil
 }
 
 func listNames(names iter.Seq[string]) string { return strings.Join(slices.Sorted(names), ", ") }

@@ -1,4 +1,4 @@
--- Scripts that allow for a double of this node include this file (R18).
+-- This file decides how long another server may still act as the master of this hash slot (R18).
 --
 -- The owner record of a hash slot is a string key: owner|proof. owner is ID@address of the last server that
 -- was known to be its only master. proof is empty, or the result of a roll call: identity|admitted|lag. It

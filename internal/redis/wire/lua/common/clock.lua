@@ -1,4 +1,4 @@
--- Scripts that compare times in the epoch or in other records include this file.
+-- This file reads the node's clock, for comparisons with the times in the epoch and in other records.
 
 -- read_clock_ms returns the node's time in whole ms.
 local function read_clock_ms()

@@ -1,4 +1,4 @@
--- Scripts that ask the server about itself begin with this file, or with witness.lua instead.
+-- This file reads INFO. Under the witness guard, witness.lua replaces it.
 
 local replication_info
 

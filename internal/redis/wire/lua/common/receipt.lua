@@ -1,5 +1,5 @@
--- This file ends every script, whose other code is the function run. It puts the receipt of the command into the
--- result, so that the client can tell that result from any other (R21).
+-- This file ends the script of every operation, whose other code is the function run. It puts the receipt of the
+-- command into the result, so that the client can tell that result from any other (R21).
 --
 -- The last argument is the receipt, or '' to get the result of run as it is. A script for several locks returns a
 -- list, and says so with a second value: 'all usual' if each lock has the usual grant, and otherwise 'list'. The

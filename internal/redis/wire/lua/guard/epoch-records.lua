@@ -1,4 +1,4 @@
--- This file writes the eviction record and the identity record, which accompany the epoch (R9). Scripts that write or
+-- This file writes the records of evictions and of the identity, which accompany the epoch (R9). Scripts that write or
 -- confirm the epoch include it, after evictions.lua.
 
 -- record_evictions stores the count of evictions against which later ones are detected. is_reason says

@@ -1,4 +1,4 @@
--- Scripts that read or write the epoch include this file, after epoch-fields.lua (R9).
+-- This file reads and formats the epoch (R9). It must follow epoch-fields.lua.
 
 -- read_epoch returns the epoch in a key as a table, or nil if there is none:
 --   identity    the master_replid of the data for which it was written

@@ -1,4 +1,4 @@
--- Scripts that grant a lock include this file after raise-counter.lua, for the restart guard (R9) and for tokens (R10).
+-- This file applies the restart guard (R9) and the limits on tokens (R10) to a grant. It must follow raise-counter.lua.
 
 -- guard returns nil, the token floor and the node's MaxTTL if the node may grant locks, and otherwise the
 -- abstention of check_vote. client_max_ttl is '' for a client without the guard, for which the MaxTTL is

@@ -1,6 +1,6 @@
 -- This file is the part of check_vote that decides whether a node needs a quarantine, and whether it is over (R9).
 -- A node that restarted, was flushed or failed over may have forgotten grants. Such a node is recognised by the
--- identity of its data, master_replid.
+-- identity of its data, master_replid. start-quarantine.lua then starts the quarantine.
 
 -- The record of received bytes is a string key: master_replid|total_net_repl_input_bytes, from when the epoch
 -- was last valid. A master that has received nothing needs none.

@@ -1,4 +1,4 @@
--- Scripts that tell a client how the node stands include this file (R9).
+-- This file builds the result that tells a client whether the node votes, and which TTLs are in use (R9).
 
 -- report_status takes the results of check_vote for a node with an epoch. It returns {MaxTTL, 1 if the node
 -- votes, the longest TTL of an unlisted lock here, that of a long lock or 0}. The abstention follows, or

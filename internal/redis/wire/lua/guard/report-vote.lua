@@ -15,7 +15,7 @@ count_replicas = function(min_offset, is_new_master)
 end
 
 -- The state 'attached' would hide the quarantine that has just begun.
--- exports is the table that vote_details returns; see defineAtOnce in scripts.go.
+-- exports is the table that vote_details returns; see defineAtOnce in fragment.go.
 function exports.check_replicas(epoch)
   local abstention = check_replicas(epoch)
   local reason = abstention and abstention[1]

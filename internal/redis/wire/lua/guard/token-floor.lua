@@ -1,4 +1,4 @@
--- Scripts that set or replace a token floor include this file (R10).
+-- This file stores the token floor where a quarantine does not erase it (R10).
 --
 -- Each quarantine begins with an epoch that has no floor, because all clients take a floor to mean that the node has
 -- caught up. But until the next grant, the floor may be the node's only record of earlier tokens. It is therefore also

@@ -1,4 +1,4 @@
--- Scripts that must know the longest TTL of any lock on this node include this file (R9).
+-- This file tracks the longest TTL of any lock on this node (R9).
 --
 -- The TTL record is a sorted set. Its members are TTLs in ms that may exceed the epoch's MaxTTL. Each
 -- score is the time in ms until which a lock with that TTL may exist. There are two kinds of members:

@@ -21,8 +21,8 @@
 --               check, where lost is 1 if the node has not caught up or fails a check, else 0;
 --             an error of Redis; or the abstention that check_old_master or check_vote returns
 
--- On a node that lacks a held lock, each competing attempt occupies the key for a round trip, and frequent attempts
--- leave no gap for the repair (R12). So a repair that finds the key taken leaves a member in the key's queue, which
+-- A repair may find the key taken (R12). Each competing attempt occupies the key for a round trip, and frequent
+-- attempts leave no gap for the repair. So such a repair leaves a member in the key's queue, which
 -- keeps newcomers out until the repair is repeated. It lapses as an agent does; see queue.lua.
 local repair_member = '@repair'
 local longest_repair_wait = 500 -- This is in ms.

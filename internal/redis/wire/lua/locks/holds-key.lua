@@ -1,4 +1,4 @@
--- Scripts that take the value of a writer or of a reader include this file, after readers.lua.
+-- This file checks whether a writer or a reader holds a key. It must follow readers.lua.
 
 -- holds_key returns true if the value has the key, alone or together with other readers.
 local function holds_key(key, value)

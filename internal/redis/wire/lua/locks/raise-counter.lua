@@ -1,4 +1,4 @@
--- Scripts that make tokens include this file (R10). It is apart from guard.lua, which comes after handoff-fast.lua.
+-- This file issues fencing tokens (R10). It is separate from guard.lua, because handoff-fast.lua needs only this part.
 
 -- raise_counter sets a counter above every value that it ever had, and returns the new value (R10).
 -- Redis gets the number as digits, because Lua would write it as 1.8e+15. acquire-fast.lua repeats the

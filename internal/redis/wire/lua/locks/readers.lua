@@ -1,4 +1,5 @@
--- Scripts that deal with shared locks or queues include this file (R15).
+-- This file stores the readers of shared locks (R15). It also has the cached clock and allow_writes_when_full, which
+-- the scripts for queues need too. queue.lua acquires and releases shared locks, because that involves waiters.
 --
 -- The readers of a key are in a sorted set, which has the value of each with its expiry in ms as the
 -- score. The value of a reader has a "~" after the ID of its Locker.

@@ -1,4 +1,4 @@
--- Scripts that copy, extend or release long locks include this file (R19).
+-- This file handles competing values in the key of a long lock (R19).
 --
 -- A copy may find another value in the key, and cannot know which of the two is held. The key then gets
 -- a barrier: a marker that refuses everybody. The competing values go into the key's set of readers,

@@ -1,4 +1,4 @@
--- Scripts that compare the list of long locks with the keys include this file (R19).
+-- This file compares the entries in the list of long locks with the keys (R19).
 
 -- split_entry returns the key and the value of an entry; see list_entry.
 local function split_entry(entry)

@@ -1,4 +1,4 @@
--- Scripts that read or write the list of long locks include this file (R19).
+-- This file defines the list of long locks and its tombstones (R19).
 --
 -- The list is a sorted set. It has an entry for each value that was set or extended for longer than the
 -- MaxTTL, with the expiry of that value in ms as the score. A score never falls, so a client that reads

@@ -1,5 +1,7 @@
--- Scripts that set or extend long locks, or report on them, include this file (R19). A note is a record of a long
--- lock's TTL among the node's TTLs in use. Unlike the list entry, it remains after the lock is released.
+-- This file lists long locks when they are granted or extended, and reports their TTLs (R19).
+--
+-- A note is a record of a long lock's TTL among the node's TTLs in use. Unlike the list entry, it remains after the
+-- lock is released.
 
 -- list_exists returns false if the node has no long lock, as is usual.
 local function list_exists()

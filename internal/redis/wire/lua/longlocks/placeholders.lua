@@ -1,4 +1,4 @@
--- Scripts that list the placeholders of MinHolds, or report on them, include this file after long-locks.lua (R11).
+-- This file lists the placeholders of MinHolds (R11). It must follow long-locks.lua.
 --
 -- A placeholder that outlasts a quarantine is listed, so that a restarted node can get a copy. The list has the format
 -- of the list of long locks, but is a separate key and has no notes. All clients, including older ones, keep a node

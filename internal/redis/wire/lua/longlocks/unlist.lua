@@ -1,4 +1,4 @@
--- Scripts that release a value include this file (R19).
+-- This file removes a released value from the list of long locks, and from a barrier (R19).
 
 -- leave_barrier takes a value out of the key's barrier, if there is one. The key comes free with the last.
 local function leave_barrier(key, value)

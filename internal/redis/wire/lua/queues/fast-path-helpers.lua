@@ -23,11 +23,11 @@ local function guard_fast(epoch_key, client_max_ttl, n, eviction, ask_replicas, 
 end
 
 -- is_single_writer returns true if a member of a queue is the entry of a writer, and not of a set. The value of a
--- reader has a tilde as its twelfth character.
+-- reader has a tilde after the ID of its Locker.
 local function is_single_writer(member)
   local find = string.find
   local is_of_set = find(member, '*', 1, true) and find(member, '^[^:*]*%*%d')
-  return not is_of_set and find(member, '^%d+|...........[^~]') ~= nil
+  return not is_of_set and find(member, '^%d+|${locker_id_pattern}[^~]') ~= nil
 end
 
 -- read_head returns the first count entries of a queue, those of watchers included, and the node's time in µs and in ms,

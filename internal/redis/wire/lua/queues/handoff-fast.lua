@@ -15,7 +15,7 @@ local function find_rival_fast(queue, locker, page)
   local skipped, page_size = 0, 2
   while true do
     for i = 1, #page do
-      if string.match(page[i], '|(...........)') ~= locker then
+      if string.match(page[i], '|(${locker_id_pattern})') ~= locker then
         local ticket = redis.call('ZSCORE', queue, page[i]) + 0
         return ticket < ${watcher_ticket_offset} and string.format('%.0f', ticket) or '0'
       end
@@ -74,7 +74,7 @@ local function pass_fast(keys, argv, ask_replicas, read_info, read_epoch_fields,
   end
   local ttl, named_value = string.match(named, '^(%d+)|(.*)$')
   local locker = string.sub(named_value, 1, ${locker_id_length})
-  if string.match(first, '|(...........)') ~= locker or not tonumber(redis.pcall('ZSCORE', queue, '@' .. locker .. '#0')) then
+  if string.match(first, '|(${locker_id_pattern})') ~= locker or not tonumber(redis.pcall('ZSCORE', queue, '@' .. locker .. '#0')) then
     return nil
   end
   local floor, max_ttl = guard_fast(keys[3], argv[3], argv[4], argv[7], ask_replicas, read_info, read_epoch_fields, find_doubt)

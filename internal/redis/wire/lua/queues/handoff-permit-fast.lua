@@ -11,7 +11,7 @@
 
 -- is_plain_waiter returns true if a member of a queue is the entry of a call for one of so many slots, and is not Fair.
 local function is_plain_waiter(member, slots)
-  local slot_count, next_character = string.match(member, '^%d+|...........[%w_-]+#(%d+)(.?)')
+  local slot_count, next_character = string.match(member, '^%d+|${locker_id_pattern}[%w_-]+#(%d+)(.?)')
   return slot_count == slots and (next_character == '' or next_character == ':')
 end
 
@@ -25,7 +25,7 @@ local function find_served_and_rival_fast(queue, locker, slots, page, page_size)
   while true do
     for i = 1, #page do
       local member = page[i]
-      local is_own = string.match(member, '|(...........)') == locker
+      local is_own = string.match(member, '|(${locker_id_pattern})') == locker
       local is_first_of_its_kind = is_own and not served or not is_own and not rival
       if is_first_of_its_kind and not is_plain_waiter(member, slots) then
         return nil, nil, true

@@ -1,4 +1,4 @@
--- Scripts that send a message to a Locker include this file (R13).
+-- This file publishes on a channel (R13). queue.lua formats the messages.
 
 -- publish_on sends a text on a channel. It returns the number of subscribers on this server, or an
 -- error. In a cluster, PUBLISH would go to every server, so it serves only where SPUBLISH is unknown.

@@ -1,5 +1,7 @@
--- Scripts that use the queue of a lock or semaphore include this file (R13, R14). A queue is a sorted
--- set with four kinds of members:
+-- This file maintains the queue of a lock or semaphore, and sends messages to its waiters (R13, R14). It also acquires
+-- and releases shared locks, because a waiting writer blocks new readers (R15).
+--
+-- A queue is a sorted set with four kinds of members:
 --   "TTL|value"   the entry of a waiter, with its ticket as the score; see QueueEntry in package protocol
 --   "!TTL|value"  the negated time in ms at which that entry lapses, as the score
 --   "@Locker#k"   the negated time in ms at which the last entry of an agent lapses, as the score;

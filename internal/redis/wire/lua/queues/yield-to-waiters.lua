@@ -1,4 +1,4 @@
--- Scripts that acquire locks include this file (R14).
+-- This file checks whether an acquisition may have to leave a free key to a waiter (R14).
 
 -- may_yield_to_waiters returns true if a request with this standing leaves free keys to waiters, and
 -- one of the first n keys has a queue. Usually none has, and one command shows that.

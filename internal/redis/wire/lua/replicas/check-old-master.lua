@@ -1,4 +1,4 @@
--- Scripts that extend what a key already holds include this file (R9).
+-- This file refuses an extension if a replaced master could still grant the key (R9).
 
 -- check_old_master returns an abstention if another server may grant the key, and otherwise nil. A partitioned master
 -- keeps accepting writes for the failover lag after its replica was promoted. A key that outlives that time is safe:

@@ -4,8 +4,8 @@
 -- taken two servers from the old master: itself and its first replica. So the old master has stopped within
 -- silence_limit, and the quarantine of the successor covers that time.
 --
--- The master keeps two records. Each begins with the identity of the data, so that a promoted replica does not take
--- those of its old master for its own. Times are in ms, by the node's clock.
+-- The master keeps a Sentinel record and a follow record. Each begins with the identity of the data, so that a promoted
+-- replica does not take those of its old master for its own. Times are in ms, by the node's clock.
 
 local follow_key = namespace .. '${follow_key}'
 
