@@ -19,6 +19,7 @@ import (
 
 // Several calls time out in each round trip, and each Locker has too few calls to notice the overload from its own
 // timeouts. The lock must still reach 80% of its maximum throughput, whichever way the calls limit their wait.
+// With Wait, this needs the detection of long queues. With a deadline, either that detection or demotion is enough.
 func TestOverloadFromManyLockersKeepsItsThroughput(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	const trip, limit, backlogTime, span = 40 * ms, sec, 1300 * ms, 2 * sec

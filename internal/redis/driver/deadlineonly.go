@@ -2,8 +2,8 @@ package driver
 
 import "context"
 
-// WithDeadlineOnly marks a context whose deadline is the only time limit of [Conn.Do]. With any other context, a client may
-// also give up when a single round trip takes a node timeout.
+// WithDeadlineOnly marks a context whose deadline is the only time limit of [Conn.Do]. With any other context, a
+// client may also give up when a single round trip takes a node timeout.
 func WithDeadlineOnly(ctx context.Context) context.Context {
 	return context.WithValue(ctx, deadlineOnlyKey{}, true)
 }

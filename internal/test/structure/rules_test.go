@@ -121,7 +121,8 @@ func importViolation(pkg, path string) string {
 	if layer < 0 {
 		return ""
 	}
-	if (isUnder(path, goRedis) || target == "internal/redis/goredis") && !slices.Contains(goRedisUsers, pkg) {
+	isAdapter := slices.Contains([]string{"internal/redis/goredis", "internal/redis/goredis/resp", "internal/redis/goredis/dialer"}, target)
+	if (isUnder(path, goRedis) || isAdapter) && !slices.Contains(goRedisUsers, pkg) {
 		return "only the adapter and the public packages may use go-redis"
 	}
 	if !isOurs {

@@ -177,6 +177,7 @@ func TestRulesDetectViolations(t *testing.T) {
 		{"internal/locker/held/a.go", ours("internal/redis/wire"), false},
 		{"internal/redis/transport/a.go", imports(goRedis), false},
 		{"internal/locker/claim/a.go", ours("internal/redis/goredis"), false},
+		{"internal/redis/transport/a.go", ours("internal/redis/goredis/resp"), false},
 		{"internal/locker/held/a.go", ours("node"), true},
 		{"internal/locker/held/a.go", ours("internal/redis/address"), false},
 		{"internal/redis/wire/a.go", ours("internal/protocol"), true},

@@ -13,7 +13,7 @@ const maxAcquireDelay = 15 * time.Minute
 
 // Attempt describes one attempt to release a lock, either the first or a retry.
 type Attempt struct {
-	// Req is a Release, a Pass or an Expire. The Ledger does not modify it.
+	// Req is a Release, a Handoff or an Expire. The Ledger does not modify it.
 	Req *protocol.Request
 	// PlaceholderEnd is used only for an Expire, which replaces the lock value with a placeholder for the rest of a
 	// MinHold. It is the time at which the placeholder should expire.
