@@ -3,7 +3,7 @@ module github.com/quorumlock/redlock/valkey
 go 1.26.0
 
 require (
-	github.com/quorumlock/redlock v0.0.0-20270104172233-38aabdf512f6
+	github.com/quorumlock/redlock v0.0.0-20270104173533-7a5bfb6d64bb
 	github.com/valkey-io/valkey-go v1.0.80
 )
 
