@@ -25,7 +25,7 @@ func (l *lazyLocker) get() (*redlock.Locker, error) {
 	defer l.mu.Unlock()
 	var err error
 	if l.locker == nil {
-		// If you migrate from another library, use the prefix that your keys already have, if any.
+		// If you migrate from another library, omit the prefix so that your keys stay the same.
 		l.locker, err = redlock.NewUniversal(l.client, redlock.WithKeyPrefix("lock:"))
 	}
 	return l.locker, err

@@ -94,8 +94,8 @@ func Reentrant() LockOption {
 // waiter has been waiting for 50 ms. Ordering requires pub/sub.
 //
 // Fair adds one round trip when there are no waiters. It limits the throughput of a semaphore shared by several Lockers
-// to about one acquisition per round trip at best. A multi-lock that uses Fair reserves its available locks for much
-// longer while it waits; see package multilock.
+// to roughly one acquisition per round trip. A multi-lock that uses Fair reserves its available locks for much longer
+// while it waits; see package multilock.
 //
 // A waiter that crashes or is partitioned from the nodes loses its place in the queue after 30% of the TTL or 3 s,
 // whichever is shorter. In a long or overloaded queue, a waiter can also lose its place a few round trips before it is

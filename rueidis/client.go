@@ -2,7 +2,7 @@
 //
 //	locker, err := redlockrueidis.New([]rueidis.ClientOption{
 //		{InitAddress: []string{"a:6379"}}, {InitAddress: []string{"b:6379"}}, {InitAddress: []string{"c:6379"}},
-//	}, redlock.WithKeyPrefix("lock:")) // A running application must keep its existing prefix, if any.
+//	}, redlock.WithKeyPrefix("lock:")) // Do not add or change the prefix of locks that are already in use.
 //
 // Each ClientOption describes one independent master and has a single InitAddress. For a master managed by Sentinel,
 // InitAddress lists the Sentinels instead, and the Redis user on the master also needs the +role and +config|get ACL
