@@ -19,7 +19,7 @@ import (
 
 // Several calls time out in each round trip, and each Locker has too few calls to notice the overload from its own
 // timeouts. The lock must still reach 80% of its maximum throughput, whichever way the calls limit their wait.
-// With Wait, this needs the detection of long queues. With a deadline, either that detection or demotion is enough.
+// With Wait, the throughput depends on detectLongLine. With a deadline, either detectLongLine or demotion maintains it.
 func TestOverloadFromManyLockersKeepsItsThroughput(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	const trip, limit, backlogTime, span = 40 * ms, sec, 1300 * ms, 2 * sec
@@ -56,6 +56,45 @@ func TestOverloadFromManyLockersKeepsItsThroughput(t *testing.T) {
 	})
 }
 
+// A multi-lock needs several round trips once its turn has come. If turns went to calls that are about to reach their
+// deadline, none would succeed. About 100 calls can be served, whichever way they limit their wait.
+func TestOverloadedMultiLockKeepsItsThroughput(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
+	const trip, limit, backlogTime, span = 6 * ms, 300 * ms, 400 * ms, sec
+	countServed := func(acquire func(*client) (unlocker, error)) int64 {
+		var served atomic.Int64
+		embeddedNodes(1).run(t, func(f *client) {
+			c := f.newDirectClient()
+			first := f.mustAcquire(blockingLock)
+			f.setServerLatency(trip / 2)
+			f.resetStopwatch()
+			unlocked := startCallAfter(backlogTime, first.Unlock)
+			var calls sync.WaitGroup
+			for f.elapsed() < backlogTime+span {
+				calls.Go(func() {
+					if set, err := acquire(c); err == nil {
+						served.Add(1)
+						f.assertNoError(set.Unlock(background))
+					}
+				})
+				time.Sleep(2 * ms)
+			}
+			calls.Wait()
+			f.assertNoError(unlocked())
+		})
+		return served.Load()
+	}
+	withWait := countServed(func(c *client) (unlocker, error) { return multiLockXAndY(c, redlock.Wait(limit)) })
+	withDeadline := countServed(func(c *client) (unlocker, error) {
+		ctx, cancel := context.WithTimeout(background, limit)
+		defer cancel()
+		return multilock.New(c.Locker, "x", "y").Lock(ctx)
+	})
+	if min(withWait, withDeadline) < 80 {
+		t.Errorf("%d calls with Wait and %d with a deadline were served, want at least 80 each", withWait, withDeadline)
+	}
+}
+
 // Each transfer locks two of ten accounts, and one account stays locked. The transfers that wait for that account must
 // not hold up the others, even if every transfer also locks a common account.
 func TestBlockedMultiLocksDoNotDelayOthers(t *testing.T) {
@@ -86,7 +125,7 @@ func TestBlockedMultiLocksDoNotDelayOthers(t *testing.T) {
 
 // Thirty multi-locks on separate Lockers wait for "x", which stays held, and for "y". Their reservations of "y" must not
 // add up.
-func TestFreeLockIsAcquiredBehindManyMultiLocks(t *testing.T) {
+func TestReleasedLockIsAcquiredBehindManyMultiLocks(t *testing.T) {
 	embeddedNodes(1).run(t, func(c *client) {
 		c.keep(c.mustAcquire(blockingLock))
 		lockY := acquireNamed("y", (*redlock.Locker).Lock)
