@@ -78,24 +78,19 @@ func TestPageUpdateAndJSONOutput(t *testing.T) {
 
 // fakeLock configures an in-memory FIFO lock.
 type fakeLock struct {
-	capacity int
-	// failFromCall is the number of the first call that fails, or 0 if none does. It requires a capacity of 1.
-	failFromCall int
+	capacity    int
+	alwaysFails bool
 }
 
 // twoClients returns two subjects that share a new lock.
 func (f fakeLock) twoClients() []subject {
 	free := make(chan struct{}, f.capacity)
-	calls := 0
 	s := subject{lock: func(context.Context, string) (unlocker, error) {
 		free <- struct{}{}
-		if f.failFromCall > 0 {
-			calls++
-			if calls >= f.failFromCall {
-				time.Sleep(holdTime)
-				<-free
-				return nil, context.DeadlineExceeded
-			}
+		if f.alwaysFails {
+			time.Sleep(holdTime)
+			<-free
+			return nil, context.DeadlineExceeded
 		}
 		return func(context.Context) error { <-free; return nil }, nil
 	}}
@@ -119,7 +114,7 @@ func TestContentionMeasurements(t *testing.T) {
 			n["commands"] = 0
 			return series{n}
 		}
-		alwaysFails := fakeLock{capacity: 1, failFromCall: 1}.twoClients()
+		alwaysFails := fakeLock{capacity: 1, alwaysFails: true}.twoClients()
 		got.setContentionRows("one", "broken", withoutServers(runWaiters(alwaysFails, 1, 5*holdTime)))
 		require.Contains(t, got.grid(), "| 0, 5 of 5 failed |")
 
