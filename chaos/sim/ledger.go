@@ -90,9 +90,11 @@ func (l *ledger) recordHold(lock workload.Held, hold history.Record) {
 	case hold.Text != "":
 		state = unlockFailed
 	}
+	// The values are read first, because other goroutines need l.mu while they hold world.mu.
+	values := workload.Values(lock)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, value := range workload.Values(lock) {
+	for _, value := range values {
 		l.returned[value] = state
 	}
 }

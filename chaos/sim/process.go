@@ -227,24 +227,32 @@ func (c *client) Now() time.Duration {
 
 func (c *client) trackHold(lock workload.Held, r history.Record) {
 	c.process.world.mu.Lock()
-	defer c.process.world.mu.Unlock()
 	c.holds[r.Name] = openHold{lock, r}
+	c.process.world.mu.Unlock()
 	c.recordInLedger(r)
 }
 
 // recordInLedger records a hold of the client in a plan with Leases, where each process has one Locker. The caller must
-// hold world.mu.
+// not hold world.mu, because the ledger reads the lock's values.
 func (c *client) recordInLedger(hold history.Record) {
-	if c.process.world.plan.Leases {
-		c.process.lockers[0].ledger.recordHold(c.holds[hold.Name].lock, hold)
+	w := c.process.world
+	if !w.plan.Leases {
+		return
 	}
+	w.mu.Lock()
+	ledger := c.process.lockers[0].ledger
+	lock := c.holds[hold.Name].lock
+	w.mu.Unlock()
+	ledger.recordHold(lock, hold)
 }
 
 func (c *client) Add(r history.Record) {
+	if r.Kind == history.Hold {
+		c.recordInLedger(r)
+	}
 	c.process.world.mu.Lock()
 	defer c.process.world.mu.Unlock()
 	if r.Kind == history.Hold {
-		c.recordInLedger(r)
 		delete(c.holds, r.Name)
 		if c.process.isClosing() && r.How == history.Lost {
 			// An application that closes its Locker no longer relies on its locks.
