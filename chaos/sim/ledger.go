@@ -90,7 +90,8 @@ func (l *ledger) recordHold(lock workload.Held, hold history.Record) {
 	case hold.Text != "":
 		state = unlockFailed
 	}
-	// The values are read first, because other goroutines need l.mu while they hold world.mu.
+	// Reading the values under l.mu could deadlock: it may wait for a goroutine that needs world.mu, whose holder may
+	// need l.mu.
 	values := workload.Values(lock)
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -109,8 +109,8 @@ type world struct {
 	// seen becomes Result.Seen.
 	seen map[string]int
 
-	// mu guards the fields below, and also the state of the fleet and of all processes. The library acquires it
-	// while holding its own mutexes, so calling a method of a lock with mu held can deadlock.
+	// mu guards the fields below, and also the state of the fleet and of all processes. The library calls into the
+	// simulation while it holds its own mutexes, so calling a method of a redlock.Lock with mu held can deadlock.
 	mu sync.Mutex
 	// log is nil until the fleet has been bootstrapped.
 	log *history.Log
