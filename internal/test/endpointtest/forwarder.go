@@ -1,7 +1,6 @@
 package endpointtest
 
 import (
-	"context"
 	"io"
 	"net"
 	"sync"
@@ -20,9 +19,7 @@ type Forwarder struct {
 
 	mu         sync.Mutex
 	serverAddr string
-	// connections is cancelled to close the connections that are open.
-	connections      context.Context
-	closeConnections context.CancelFunc
+	conns      []net.Conn
 }
 
 // StartForwarder starts a Forwarder that leads to serverAddr, and stops when the test ends.
@@ -30,7 +27,6 @@ func StartForwarder(t testing.TB, serverAddr string) *Forwarder {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	f := &Forwarder{listener: listener, serverAddr: serverAddr}
-	f.connections, f.closeConnections = context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() {
 		defer f.CloseConnections()
@@ -39,8 +35,9 @@ func StartForwarder(t testing.TB, serverAddr string) *Forwarder {
 			if err != nil {
 				return
 			}
-			connections, serverAddr := f.route()
-			running.Go(func() { forward(connections, client, serverAddr) })
+			f.track(client)
+			serverAddr := f.route()
+			running.Go(func() { f.forward(client, serverAddr) })
 		}
 	})
 	t.Cleanup(func() {
@@ -60,38 +57,44 @@ func (f *Forwarder) RouteTo(serverAddr string) {
 	f.serverAddr = serverAddr
 }
 
-// CloseConnections closes all open connections.
+// CloseConnections closes all open connections before it returns, so that no later request reaches their servers.
 func (f *Forwarder) CloseConnections() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.closeConnections()
-	f.connections, f.closeConnections = context.WithCancel(context.Background())
+	for _, conn := range f.conns {
+		_ = conn.Close()
+	}
+	f.conns = nil
 }
 
-func (f *Forwarder) route() (connections context.Context, serverAddr string) {
+// track records a connection for CloseConnections.
+func (f *Forwarder) track(conn net.Conn) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.connections, f.serverAddr
+	f.conns = append(f.conns, conn)
 }
 
-// forward connects client to a server until either of them closes its connection, or ctx is cancelled.
-func forward(ctx context.Context, client net.Conn, serverAddr string) {
+func (f *Forwarder) route() (serverAddr string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.serverAddr
+}
+
+// forward connects client to a server until either connection is closed.
+func (f *Forwarder) forward(client net.Conn, serverAddr string) {
 	defer client.Close()
 	if serverAddr == Nowhere {
 		return
 	}
-	server, err := new(net.Dialer).DialContext(ctx, "tcp", serverAddr)
+	server, err := net.Dial("tcp", serverAddr)
 	if err != nil {
 		return
 	}
 	defer server.Close()
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	relay := func(to, from net.Conn) {
-		_, _ = io.Copy(to, from)
-		cancel()
-	}
-	go relay(server, client)
-	go relay(client, server)
-	<-ctx.Done()
+	f.track(server)
+	go func() {
+		_, _ = io.Copy(server, client)
+		_ = server.Close()
+	}()
+	_, _ = io.Copy(client, server)
 }
