@@ -15,6 +15,11 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
+// relayRoundTrip is the round trip to node 1, the slowest healthy node in the tests that use it. A release that times
+// out is relayed through the healthy nodes. If Close interrupts a connection just as the relay is written to it, Close
+// waits for the reply.
+const relayRoundTrip = 4 * ms
+
 // requireUnreleased checks that err is an UnreleasedError with exactly these names.
 func (f *fleet) requireUnreleased(err error, names ...string) {
 	f.Helper()
@@ -84,8 +89,8 @@ func TestCloseWaitsForASlowNode(t *testing.T) {
 	})
 }
 
-// A failed minority neither delays Shutdown nor makes it fail. A long lock's key that remains there is reported in an
-// event.
+// Shutdown does not wait for a failed minority to recover, and succeeds without it. A long lock's key that remains
+// there is reported in an event.
 func TestShutdownWithADeadMinority(t *testing.T) {
 	forEachCase(t, embeddedNodes(3), map[string]func(*redlocktest.Node){
 		"partitioned": (*redlocktest.Node).Cut,
@@ -97,7 +102,7 @@ func TestShutdownWithADeadMinority(t *testing.T) {
 			c.mustTryLockAndSleep(hourLease)
 			c.applyToServers(fault, node2)
 			c.assertNoError(c.Shutdown(background))
-			c.assertElapsedBetween(0, nodeTimeout)
+			c.assertElapsedBetween(0, nodeTimeout+relayRoundTrip)
 			c.assertEqual("reports", len(c.events(redlock.ReleaseAbandoned)), 1)
 			c.assertEqual("node", c.lastEvent(redlock.ReleaseAbandoned).Node, "c")
 			c.requireUnreleased(c.lastEvent(redlock.ReleaseAbandoned).Err, "x")
@@ -118,7 +123,7 @@ func TestCloseNamesTheLongLocksThatStayTaken(t *testing.T) {
 		c.applyToServers((*redlocktest.Node).Cut, node1, node2)
 
 		err := c.Close()
-		c.assertElapsed(nodeTimeout)
+		c.assertElapsedBetween(nodeTimeout, nodeTimeout+relayRoundTrip)
 		c.requireUnreleased(err, "extended", "pool:{pool}:permit:0", "read", "x")
 		c.assertErrorNamesNodes(errors.Unwrap(err), node1, node2)
 		c.assertEqual("the second Close", c.Close(), err)
