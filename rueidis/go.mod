@@ -3,7 +3,7 @@ module github.com/quorumlock/redlock/rueidis
 go 1.26.0
 
 require (
-	github.com/quorumlock/redlock v0.0.0-20270104204124-7ace1f1d3292
+	github.com/quorumlock/redlock v0.0.0-20270104215306-b8bbb9f7db74
 	github.com/redis/rueidis v1.0.79
 )
 
