@@ -16,6 +16,10 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
+// holdTime separates a release from the preceding write-back. If both shared a connection, loseWriteBacks would also
+// drop the release.
+const holdTime = time.Millisecond
+
 // This test reproduces "tokens revived_key". A handoff reaches node 0 so long before the other nodes that its key
 // expires there, and node 0 grants a token to a contender. If a restart revives the key, node 0 also confirms the
 // waiter's write-back of the same token, because a quarantine does not prevent that.
@@ -66,12 +70,14 @@ func TestRestartWithClockSetBackRepeatsAToken(t *testing.T) {
 			require.NoError(t, node.Restart())
 			loseMessages.Store(false)
 			waiter.links[0].mend()
-			time.Sleep(900 * time.Millisecond) // The waiter reconnects.
+			// The waiter reconnects. It polls every 100 ms, and a poll must not coincide with the handoffs below.
+			time.Sleep(910 * time.Millisecond)
 
 			// Nodes 1 and 2 hand off with different tokens, and the write-back does not reach node 1.
 			stopLosingWriteBacks := loseWriteBacks(fleet.Node(1))
 			mustDeliverHandoff1()
 			mustDeliverHandoff2()
+			time.Sleep(2 * holdTime)
 			stopLosingWriteBacks()
 
 			mustDeliverAcquire()
@@ -91,6 +97,7 @@ func startLockAndUnlock(t *testing.T, c *client, opts ...redlock.LockOption) <-c
 			t.Errorf("Lock: %v", err)
 			return
 		}
+		time.Sleep(holdTime)
 		_ = lock.Unlock(t.Context()) // Only the token matters, and the faults may keep a majority from confirming.
 		token <- lock.Token()
 	}()
