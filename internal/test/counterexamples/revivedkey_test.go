@@ -70,14 +70,15 @@ func TestRestartWithClockSetBackRepeatsAToken(t *testing.T) {
 			require.NoError(t, node.Restart())
 			loseMessages.Store(false)
 			waiter.links[0].mend()
-			// The waiter reconnects. It polls every 100 ms, and a poll must not coincide with the handoffs below.
+			// The waiter reconnects. It polls every 100 ms, and a poll must not coincide with the handoffs below. The
+			// revived key expires after 950 ms.
 			time.Sleep(910 * time.Millisecond)
 
 			// Nodes 1 and 2 hand off with different tokens, and the write-back does not reach node 1.
 			stopLosingWriteBacks := loseWriteBacks(fleet.Node(1))
 			mustDeliverHandoff1()
 			mustDeliverHandoff2()
-			time.Sleep(2 * holdTime)
+			time.Sleep(2 * holdTime) // The waiter releases the lock before the contender's request arrives.
 			stopLosingWriteBacks()
 
 			mustDeliverAcquire()

@@ -57,7 +57,8 @@ func (f *Forwarder) RouteTo(serverAddr string) {
 	f.serverAddr = serverAddr
 }
 
-// CloseConnections closes all open connections before it returns, so that no later request reaches their servers.
+// CloseConnections closes all accepted connections before it returns. If RouteTo is called first, no later request
+// reaches the previous server.
 func (f *Forwarder) CloseConnections() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
