@@ -5,7 +5,7 @@ go 1.26.0
 require (
 	github.com/go-co-op/gocron/v2 v2.23.2
 	github.com/jonboulle/clockwork v0.5.0
-	github.com/quorumlock/redlock v0.0.0-20270104215306-b8bbb9f7db74
+	github.com/quorumlock/redlock v0.0.0-20270104222745-f776205e4899
 )
 
 require (
