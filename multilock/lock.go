@@ -17,9 +17,6 @@ import (
 )
 
 // Lock represents an acquired multi-lock. It is safe for concurrent use.
-//
-// Like a [redlock.Lock], a Lock that is garbage collected is no longer renewed and expires. To keep it reachable, use
-// defer lock.Unlock(ctx) or [Set.Do]. It is also kept alive while its Context is in use.
 type Lock struct{ *heldSet }
 
 func (lock *Lock) isZero() bool { return lock == nil || lock.heldSet == nil }

@@ -26,8 +26,7 @@ type heldSet struct {
 	unlocked atomic.Bool
 }
 
-// lifetime invalidates a multi-lock when any member is lost or released. Each member refers to the lifetime, so the
-// lifetime must not refer to the handles. Otherwise a dropped handle would never be garbage collected.
+// lifetime invalidates a multi-lock when any member is lost or released.
 type lifetime struct {
 	// ctx is cancelled when the multi-lock is lost or released, with the reason as its cause.
 	ctx     context.Context
@@ -103,7 +102,7 @@ func (s *heldSet) expireIfDue() error {
 }
 
 // setContext is the context of a multi-lock, and behaves like a single lock's context. Err checks the clock for
-// expiry. Done keeps the locks from being garbage-collected, so that they stay renewed. Value finds their handles.
+// expiry. Value finds their handles.
 type setContext struct {
 	context.Context
 	set *heldSet
@@ -112,13 +111,6 @@ type setContext struct {
 func (c setContext) Err() error {
 	_ = c.set.expireIfDue()
 	return c.Context.Err()
-}
-
-func (c setContext) Done() <-chan struct{} {
-	for _, h := range c.set.handles {
-		h.Pin()
-	}
-	return c.Context.Done()
 }
 
 func (c setContext) Value(key any) any { return held.ContextValue(c.Context, key, c.set.handles...) }

@@ -77,9 +77,6 @@ func Permits(semaphore *redlock.Semaphore, n int) *Set {
 // Lock acquires all locks in the set, blocking until they are available. Options apply to each lock individually,
 // except that Wait, like ctx, limits the call as a whole.
 //
-// Keep a reference to the returned [Lock], for example with defer lock.Unlock(ctx), or use [Set.Do]. A Lock that is
-// garbage collected is no longer renewed and expires.
-//
 // If Lock returns an error, none of the locks are held. It returns the same errors as [redlock.Locker.Lock], for the
 // lock that could not be acquired. An ErrConfig error lists all invalid names and options. Reentrant is always rejected
 // with ErrConfig, as is Fair if the set spans several Lockers.
@@ -94,9 +91,6 @@ func (s *Set) Lock(ctx context.Context, opts ...redlock.LockOption) (*Lock, erro
 
 // TryLock acquires all locks in the set if they are all available. It sends one round of requests per Locker,
 // sequentially. The Wait option only limits how long each round waits for unresponsive nodes.
-//
-// Keep a reference to the returned [Lock], for example with defer lock.Unlock(ctx), or use [Set.TryDo]. A Lock that is
-// garbage collected is no longer renewed and expires.
 //
 // TryLock returns ErrHeld if another client holds or is currently acquiring any of the locks, and ErrNoQuorum if too
 // few of a Locker's nodes responded.

@@ -43,9 +43,6 @@ const (
 	// LockLost is emitted when a lock expires or its value is missing from the nodes. Err is the result of
 	// [Lock.Reason].
 	LockLost EventKind = event.LockLost
-	// LockForgotten is emitted when a Lock is garbage collected without having been unlocked. The lock is no longer
-	// renewed and is lost at [Lock.Until].
-	LockForgotten EventKind = event.LockForgotten
 	// LockDetached is emitted when [Lock.Detach] gives up ownership of a lock, leaving its keys on the nodes.
 	LockDetached EventKind = event.LockDetached
 	// ReleaseEnded is emitted when Unlock returns. Err is its result and Duration is its latency. If the lock was

@@ -12,10 +12,8 @@ import (
 // Lock represents an acquired exclusive lock, shared lock or semaphore permit. It is safe for concurrent use, but does
 // not provide mutual exclusion between goroutines that share the same Lock or its Context.
 //
-// A Lock must remain reachable for as long as it is needed, even if that is the lifetime of the process. If it is
-// garbage collected, renewal stops, a [LockForgotten] event is emitted, and another client can acquire the lock after
-// [Lock.Until]. To keep it reachable, use defer lock.Unlock(ctx) or [Locker.Do]. A lock is also kept alive if its
-// [Lock.Context] is still referenced or that context's Done method has been called.
+// A Lock is renewed until it is unlocked, its Locker is closed or its [MaxHold] limit is reached, even if the application
+// no longer refers to it. A [Lease] is not renewed.
 //
 // A nil or zero-value Lock, such as a mock might return, is not held: its methods return [ErrNotHeld] or zero values,
 // and its Context is already cancelled. To use real locks in tests, see package
@@ -26,8 +24,7 @@ type Lock struct {
 	handleBox
 }
 
-// handleBox holds a pointer, because the contexts of a lock refer to its Handle too. The lock counts as dropped
-// when that Handle is garbage, which may be later than the Lock.
+// handleBox holds a pointer, because the contexts of a lock refer to its Handle too.
 type handleBox = opaque.Box[*held.Handle]
 
 // handle returns the implementation of lock, or nil if lock is nil or zero.

@@ -243,7 +243,7 @@ func WithNodeNames(names ...string) Option {
 //
 // The following conditions are logged at Warn level:
 //
-//   - A lock is lost, or is garbage collected without being released.
+//   - A lock is lost, or is left to expire by [Locker.Close].
 //   - A node is down, is quarantined, or may evict keys.
 //   - A node caught up after its quarantine using data from too few other nodes (see [NodeSettled]).
 //   - The release at the end of Do is not confirmed, or a release is abandoned (see [ReleaseAbandoned]).

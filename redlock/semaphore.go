@@ -52,9 +52,6 @@ func (l *Locker) Semaphore(name string, permits int) *Semaphore {
 // Acquire acquires a permit, blocking until one is available. It accepts the same options as [Locker.Lock], except for
 // [Reentrant], and returns the same errors.
 //
-// Keep a reference to the returned [Lock], for example with defer lock.Unlock(ctx), or use [Semaphore.Do]. A Lock that
-// is garbage collected is no longer renewed and expires.
-//
 // Waiters are served in arrival order. Without [Fair], a caller may be served ahead of a waiter that arrived up to
 // 50 ms (plus a few round trips) earlier. Under overload, waiters with little time left are served last; see "Waiting"
 // in the package documentation.
@@ -68,9 +65,6 @@ func (s *Semaphore) Acquire(ctx context.Context, opts ...LockOption) (*Lock, err
 
 // TryAcquire acquires a permit if one is available. The [Wait] option only limits how long it waits for unresponsive
 // nodes.
-//
-// Keep a reference to the returned [Lock], for example with defer lock.Unlock(ctx), or use [Semaphore.TryDo]. A Lock
-// that is garbage collected is no longer renewed and expires.
 //
 // If a permit cannot be acquired, TryAcquire returns:
 //

@@ -142,7 +142,7 @@ func (l *locker) Close() error {
 
 // recordedEvents are the library events that go into the history. The clients record their own calls.
 var recordedEvents = []redlock.EventKind{
-	redlock.LockLost, redlock.LockForgotten, redlock.TokenWrittenBack,
+	redlock.LockLost, redlock.TokenWrittenBack,
 	redlock.NodeDown, redlock.NodeUp, redlock.NodeQuarantined, redlock.NodeSettled,
 }
 

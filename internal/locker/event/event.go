@@ -24,11 +24,10 @@ const (
 	WaitEnded        = "wait ended"
 	TokenWrittenBack = "token written back"
 
-	RenewEnded    = "renewal ended"
-	LockLost      = "lock lost"
-	LockForgotten = "lock forgotten"
-	LockDetached  = "lock detached"
-	ReleaseEnded  = "release ended"
+	RenewEnded   = "renewal ended"
+	LockLost     = "lock lost"
+	LockDetached = "lock detached"
+	ReleaseEnded = "release ended"
 
 	OverloadStarted = "overload started"
 	OverloadEnded   = "overload ended"
@@ -117,7 +116,7 @@ func (m *Emitter) Log(ctx context.Context, e Event) {
 // those that the caller learns from a return value anyway.
 func logLevel(e *Event) (level slog.Level, logged bool) {
 	switch e.Kind {
-	case LockLost, LockForgotten, NodeDown, NodeQuarantined, NodeMayEvict, NodeGuardBypassed, NodeHasReplicas,
+	case LockLost, NodeDown, NodeQuarantined, NodeMayEvict, NodeGuardBypassed, NodeHasReplicas,
 		ReleaseAbandoned, OverloadStarted:
 		return slog.LevelWarn, true
 	case NodeSettled:

@@ -59,7 +59,7 @@ func (l *Lock) ExtendByValue(ctx context.Context, ttl time.Duration) (time.Time,
 // themselves after the allowance for drift (R11). A permit cannot be extended in that way.
 func (l *Lock) mayLeaveKeysLocked() bool {
 	endedWithoutUnlock := l.state == stateLost || l.state == stateClosed
-	if !endedWithoutUnlock || l.IsPermit() || l.downgradeClaim != nil || l.renewal.mayStartAtLocked(l.now()) || !l.expiredLocked() {
+	if !endedWithoutUnlock || l.IsPermit() || l.downgradeClaim != nil || l.mayRenewAtLocked(l.now()) || !l.expiredLocked() {
 		return false
 	}
 	// An extension that has failed may have reached the nodes, and must not keep the name taken. One by value is the

@@ -51,12 +51,7 @@ func (c handleContext) Err() error {
 	return ctx.Err()
 }
 
-// Done returns the channel of the context. The caller may keep only that channel, so Done makes sure that the lock
-// is still renewed after the handle has been garbage-collected.
-func (c handleContext) Done() <-chan struct{} {
-	c.handle.Pin()
-	return c.handle.contextWithoutHandle().Done()
-}
+func (c handleContext) Done() <-chan struct{} { return c.handle.contextWithoutHandle().Done() }
 
 func (c handleContext) Value(key any) any {
 	return ContextValue(c.handle.contextWithoutHandle(), key, c.handle)

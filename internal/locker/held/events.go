@@ -54,7 +54,7 @@ func (l *Lock) emit(ctx context.Context, e event.Event) {
 	e.ID = l.events.id
 	e.Name = l.name
 	e.Token = l.claim.Token()
-	if observed && e.Kind != event.LockForgotten {
+	if observed {
 		e.Held = time.Since(l.acquiredAtOnGoClock)
 	}
 	deferred := observed && !l.events.announced

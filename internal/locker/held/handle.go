@@ -2,13 +2,11 @@ package held
 
 import (
 	"context"
-	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/quorumlock/redlock/internal/locker/errs"
-	"github.com/quorumlock/redlock/internal/locker/event"
 	"github.com/quorumlock/redlock/internal/locker/settings"
 )
 
@@ -17,7 +15,7 @@ import (
 type Handle struct {
 	lock *Lock
 
-	// anchor keeps the Locker open, which Released needs after the lock has ended. A nested handle has it through outer.
+	// anchor keeps the Locker open, which Released needs after the lock has ended.
 	anchor *Anchor
 
 	// ctx is the context of this handle alone, and cancel ends it. ctxOnce creates both at their first use,
@@ -26,31 +24,11 @@ type Handle struct {
 	cancel  context.CancelCauseFunc
 	ctxOnce sync.Once
 
-	// outer is the handle inside which a Reentrant call has made this one. The reference keeps outer from being
-	// garbage-collected.
-	outer *Handle
-
-	// gcCleanup tells the lock if this handle is garbage-collected without Unlock.
-	gcCleanup runtime.Cleanup
-
-	// keepRenewingAfterGC is true if the lock is still renewed after this handle is garbage-collected. Pin sets it.
-	keepRenewingAfterGC atomic.Bool
-
 	// unlocked is true once Unlock has been called.
 	unlocked atomic.Bool
 
 	// unlockedWhileHeld is true if this handle was unlocked while other handles kept the lock held.
 	unlockedWhileHeld atomic.Bool
-}
-
-// newHandle makes the first handle of a lock. If the handle is garbage-collected without Unlock, renewal
-// stops, so that the name does not stay locked forever. A Context in use refers to the handle, and so
-// keeps it alive.
-func newHandle(l *Lock, anchor *Anchor) *Handle {
-	h := &Handle{lock: l, anchor: anchor}
-	l.gcCleanup = runtime.AddCleanup(h, (*Lock).onHandleGarbageCollected, l)
-	h.gcCleanup = l.gcCleanup
-	return h
 }
 
 // Nest makes another handle of the same lock, for a Reentrant call. The new handle's context has the values of
@@ -61,27 +39,12 @@ func (h *Handle) Nest(ctx context.Context, shared bool) *Handle {
 		return nil
 	}
 	lifetime, cancel := context.WithCancelCause(l.ctx)
-	inner := &Handle{
+	return &Handle{
 		lock:   l,
-		outer:  h,
+		anchor: h.anchor,
 		ctx:    nestedContext{Context: lifetime, values: context.WithoutCancel(ctx)},
 		cancel: cancel,
 	}
-	inner.gcCleanup = runtime.AddCleanup(inner, (*Lock).onNestedHandleGarbageCollected, l)
-	return inner
-}
-
-// Pin keeps renewals running after the lock's handle is garbage-collected. A caller may keep nothing but the Done
-// channel of the lock's context, and that must not end the lock.
-func (h *Handle) Pin() {
-	if h.keepRenewingAfterGC.Swap(true) {
-		return
-	}
-	for handle := h; handle != nil; handle = handle.outer {
-		handle.gcCleanup.Stop()
-	}
-	// Cleanup.Stop is reliable only while its handle is reachable, and h keeps the outer handles reachable.
-	runtime.KeepAlive(h)
 }
 
 func (h *Handle) isZero() bool { return h == nil || h.lock == nil }
@@ -171,23 +134,4 @@ func (l *Lock) removeHandle() (last bool) {
 	defer l.mu.Unlock()
 	l.openHandles--
 	return l.openHandles == 0
-}
-
-// onHandleGarbageCollected is called when the lock's handle has been garbage-collected without Unlock. Renewal stops.
-// The lock stays valid until it expires, because the application may rely on the time that Until has returned.
-func (l *Lock) onHandleGarbageCollected() {
-	l.mu.Lock()
-	l.renewal.isAutomatic = false
-	ended := l.state.ended()
-	l.mu.Unlock()
-	if !ended {
-		l.emit(eventContext{l.ctx}, event.Event{Kind: event.LockForgotten})
-	}
-}
-
-// onNestedHandleGarbageCollected is called when the garbage collector has removed a handle that Nest has made.
-func (l *Lock) onNestedHandleGarbageCollected() {
-	if last := l.removeHandle(); last {
-		l.onHandleGarbageCollected()
-	}
 }

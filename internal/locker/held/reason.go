@@ -77,7 +77,6 @@ func (l *Lock) lossCauses() []error {
 	failedBid := l.loss.failedBid
 	latestBid := cmp.Or(l.loss.failedBid, l.renewal.inFlight)
 	maxHoldReached := !l.renewal.stopsAt.IsZero() && !l.validUntil.Before(l.renewal.stopsAt)
-	handleDropped := !l.renewal.isAutomatic
 	everGranted := l.claim.EverGrantedLocked()
 	l.mu.Unlock()
 
@@ -97,8 +96,6 @@ func (l *Lock) lossCauses() []error {
 		return []error{errors.New("the Lease expired")}
 	case maxHoldReached:
 		return []error{errors.New("the MaxHold limit was reached")}
-	case handleDropped:
-		return []error{errors.New("the Lock was garbage collected without a call to Unlock")}
 	case l.table.group.Admission.IsOverloaded():
 		return []error{errors.New("not renewed in time: the Locker holds too many locks")}
 	}

@@ -25,10 +25,6 @@ type renewalState struct {
 	// backoff is the delay before the latest retry of a failed renewal. It is 0 after a success.
 	backoff time.Duration
 
-	// isAutomatic is true if the lock is renewed automatically. It is false for a Lease, and after the lock's handle
-	// has been garbage-collected.
-	isAutomatic bool
-
 	// needsCheck is set when the nodes may have lost a long lock, or when a node may be missing a new lease. It is
 	// cleared when a quorum confirms the lock.
 	needsCheck bool
@@ -47,9 +43,9 @@ type renewalState struct {
 	repairRepeats   uint8
 }
 
-// mayStartAtLocked reports whether an automatic renewal may start at the given time.
-func (r *renewalState) mayStartAtLocked(at time.Time) bool {
-	return r.isAutomatic && (r.stopsAt.IsZero() || at.Before(r.stopsAt))
+// mayRenewAtLocked reports whether an automatic renewal may start at the given time.
+func (l *Lock) mayRenewAtLocked(at time.Time) bool {
+	return !l.isLease && (l.renewal.stopsAt.IsZero() || at.Before(l.renewal.stopsAt))
 }
 
 // requireCheckLocked makes the next renewal a check. An urgent check stays urgent until it is confirmed.
@@ -90,7 +86,7 @@ func (l *Lock) scheduleExpiryAndRenewalLocked(roundStart, now time.Time) {
 	switch {
 	case l.renewal.needsCheck:
 		t.renewals.Set(&l.renewal.entry, now)
-	case l.renewal.mayStartAtLocked(next) && l.renewal.mayStartAtLocked(now):
+	case l.mayRenewAtLocked(next) && l.mayRenewAtLocked(now):
 		t.renewals.Set(&l.renewal.entry, next)
 	default:
 		t.renewals.Remove(&l.renewal.entry)
@@ -152,11 +148,11 @@ func (l *Lock) newRenewalLocked(now time.Time) *claim.Bid {
 		l.renewal.needsCheck = true
 	}
 	l.renewal.checksForGaps = false
-	if l.renewal.repairIsBlocked && !l.renewal.mayStartAtLocked(now) {
+	if l.renewal.repairIsBlocked && !l.mayRenewAtLocked(now) {
 		l.renewal.needsCheck = true
 	}
 	ttl := useAcquisitionTTL
-	if l.renewal.needsCheck || !l.renewal.mayStartAtLocked(now) {
+	if l.renewal.needsCheck || !l.mayRenewAtLocked(now) {
 		if !l.settings().Revocation && !l.renewal.needsCheck {
 			return nil
 		}

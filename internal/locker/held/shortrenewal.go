@@ -46,7 +46,7 @@ func shortRenewalInterval(ttl time.Duration) time.Duration { return ttl / 10 }
 // wantsLongExtensionLocked reports whether the lock's own renewal, or a call, asks for more than a node in quarantine
 // confirms.
 func (l *Lock) wantsLongExtensionLocked(now time.Time) bool {
-	renewsItself := l.claim.MayBeLong(l.ttl) && l.renewal.mayStartAtLocked(now)
+	renewsItself := l.claim.MayBeLong(l.ttl) && l.mayRenewAtLocked(now)
 	return l.state == stateHeld && (renewsItself || l.short.waitingCalls > 0)
 }
 
@@ -118,7 +118,7 @@ func (l *Lock) onShortRenewalDecided(bid *claim.Bid) {
 // resumeLongRenewalsLocked is called after a short renewal has prolonged the lock. The long ones keep their own pace,
 // but may have stopped just before, when the validity was too short for another attempt.
 func (l *Lock) resumeLongRenewalsLocked(bid *claim.Bid, now time.Time) {
-	if l.renewal.mayStartAtLocked(now) {
+	if l.mayRenewAtLocked(now) {
 		l.table.renewals.SetNoLaterThan(&l.renewal.entry, now.Add(bid.Request.TTL/3))
 	}
 }

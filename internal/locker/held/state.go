@@ -105,7 +105,6 @@ func (l *Lock) endWithoutReleasingKeys(final state, lossCause error) bool {
 	onEnd := l.onEnd
 	l.mu.Unlock()
 
-	l.gcCleanup.Stop()
 	l.table.renewals.Remove(&l.renewal.entry)
 	if onEnd != nil {
 		onEnd(l, final.err())

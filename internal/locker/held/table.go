@@ -1,9 +1,7 @@
 // Package held manages the locks that a Locker holds, from acquisition until release.
 //
 // A [Lock] is the internal state of one held lock (lock.go). The application receives a [Handle], which implements
-// *redlock.Lock (handle.go). A lock has several handles if it was acquired again with Reentrant. The Lock does not
-// refer to its handles, except during Do, so that the garbage collector can report a handle that the application has
-// dropped without calling Unlock.
+// *redlock.Lock (handle.go). A lock has several handles if it was acquired again with Reentrant.
 //
 // Each confirmed renewal extends a lock's validity (renew.go). A lock ends exactly once: it is released, lost, closed
 // or detached (state.go). Ending a lock cancels its contexts immediately (context.go, workcontext.go). Releasing its
