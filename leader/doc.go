@@ -16,7 +16,7 @@
 // [redlock.WithTTL]).
 //
 // To shut down, cancel ctx on SIGTERM and close the Locker after RunGracefully returns. The leader keeps its lock until
-// OnStartedLeading returns. In contrast, [Election.Run] resigns within one TTL, even if the callback is still running.
+// OnStartedLeading and OnStoppedLeading have returned.
 //
 // To run an election without callbacks, use [Election.Campaign], which returns a [Term], and call [Term.Resign] to step
 // down. [Election.Leader] returns the current leader, and [Election.Observe] reports leadership changes.

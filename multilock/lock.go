@@ -21,8 +21,8 @@ type Lock struct{ *heldSet }
 
 func (lock *Lock) isZero() bool { return lock == nil || lock.heldSet == nil }
 
-// Err returns nil while all members are held, and ErrLost or ErrReleased afterwards. If the multi-lock was released by
-// closing a Locker, the error matches both ErrReleased and ErrClosed. Err checks the local clock and performs no I/O.
+// Err returns nil while all members are held, and ErrLost or ErrReleased afterwards. It returns ErrClosed as soon as a
+// member's Locker begins to close. Err checks the local clock and performs no I/O.
 //
 // If a member is unlocked individually, Err returns ErrReleased. The other members remain locked until [Lock.Unlock] is
 // called, which then returns ErrReleased for the member that was already released.
@@ -30,11 +30,7 @@ func (lock *Lock) Err() error {
 	if lock.isZero() {
 		return redlock.ErrNotHeld
 	}
-	err := lock.expireIfDue()
-	if err == redlock.ErrClosed {
-		return errs.Detail(redlock.ErrReleased, err)
-	}
-	return err
+	return lock.expireIfDue()
 }
 
 // Reason is like [Lock.Err], but also reports which member was lost first and why. See [redlock.Lock.Reason].
@@ -94,17 +90,22 @@ func (lock *Lock) Name() string {
 	return strings.Join(names, ",")
 }
 
-// Token returns the fencing token shared by all members on the same Locker. It is greater than the token of every
-// earlier lock with any of their names, under the assumptions of [redlock.Lock.Token].
+// Token returns the fencing token shared by all members. It is greater than the token of every earlier lock with any of
+// their names, under the assumptions of [redlock.Lock.Token].
 //
-// If the multi-lock spans several Lockers, Token returns the highest of their tokens, which is not suitable for
-// fencing. Use the individual tokens from [Lock.Locks] instead.
+// Token returns 0 if the multi-lock spans several Lockers, because each Locker obtains a separate token. Use the
+// individual tokens from [Lock.Locks] instead.
 func (lock *Lock) Token() uint64 {
-	var token uint64
-	for _, member := range lock.Locks() {
-		token = max(token, member.Token())
+	if lock.isZero() {
+		return 0
 	}
-	return token
+	first := lock.handles[0]
+	for _, member := range lock.handles[1:] {
+		if member.Lock().Table() != first.Lock().Table() {
+			return 0
+		}
+	}
+	return first.Token()
 }
 
 // SetMinHold calls [redlock.Lock.SetMinHold] on each member.

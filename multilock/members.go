@@ -2,7 +2,6 @@ package multilock
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -46,9 +45,9 @@ func newHeldSet(ctx context.Context, handles []*held.Handle) *heldSet {
 	for i, h := range handles {
 		t.locks[i] = h.Lock()
 	}
-	onEnd := t.end
+	onCancel := t.end
 	for _, l := range t.locks {
-		l.OnEnd(onEnd)
+		l.OnCancel(onCancel)
 	}
 	return &heldSet{handles: handles, lifetime: t}
 }
@@ -92,11 +91,7 @@ func (s *heldSet) expireIfDue() error {
 		return cause
 	}
 	if i := held.FirstEnded(s.handles); i >= 0 {
-		cause := s.handles[i].Err()
-		if errors.Is(cause, redlock.ErrClosed) {
-			cause = redlock.ErrClosed
-		}
-		s.lifetime.end(s.lifetime.locks[i], cause)
+		s.lifetime.end(s.lifetime.locks[i], s.handles[i].Err())
 	}
 	return context.Cause(s.lifetime.ctx)
 }

@@ -63,7 +63,7 @@ func TestUnlockRacesWithMemberLoss(t *testing.T) {
 }
 
 // A member notifies the multi-lock only after its own state has changed, so Err must not rely on the notification.
-// The test reproduces that window by removing the OnEnd callbacks.
+// The test reproduces that window by removing the OnCancel callbacks.
 func TestErrDetectsReleasedMemberBeforeNotification(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		locker, err := redlock.NewNodes([]node.Node{grantingNode{}})
@@ -78,7 +78,7 @@ func TestErrDetectsReleasedMemberBeforeNotification(t *testing.T) {
 			t.Errorf("the name is %q", name)
 		}
 		for _, member := range lock.lifetime.locks {
-			member.OnEnd(nil)
+			member.OnCancel(nil)
 		}
 		_ = locker.Close()
 		err = lock.Err()

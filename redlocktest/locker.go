@@ -21,7 +21,8 @@ func NewLocker(t testing.TB, opts ...redlock.Option) *redlock.Locker {
 }
 
 // Locker returns a new Locker that uses the fleet's nodes and is closed when the test finishes. Lockers from the same
-// fleet compete for locks as if they were in separate processes.
+// fleet compete for locks as if they were in separate processes. Unlike [redlock.Locker.Close], the cleanup releases any
+// locks that are still held, and does not wait for their holders.
 //
 // The first call for each namespace runs [redlock.Locker.Bootstrap] so that the nodes can vote immediately. Make this
 // call before injecting any faults. Locker calls t.Fatal if bootstrapping fails or an option is invalid.
@@ -32,7 +33,7 @@ func (f *Fleet) Locker(t testing.TB, opts ...redlock.Option) *redlock.Locker {
 		t.Fatalf("redlocktest: %v", err)
 	}
 	// The error is ignored, because Close cannot release locks on nodes that the test has made unavailable.
-	t.Cleanup(func() { _ = locker.Close() })
+	t.Cleanup(func() { _ = opaque.Pointer(locker).Engine().ReleaseAllAndClose() })
 	if err := f.bootstrapOnce(locker); err != nil {
 		t.Fatalf("redlocktest: bootstrap failed (the first Locker of a fleet requires all nodes to be new and reachable): %v", err)
 	}

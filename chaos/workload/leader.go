@@ -41,7 +41,7 @@ func (c *Client) campaign(ctx context.Context) {
 	var mu sync.Mutex
 	waitingSince := candidacy.Call
 	election := c.Locker.(elector).Election(office, fmt.Sprintf("client %d", c.Number))
-	err := election.Run(ctx, leader.Callbacks{
+	err := election.RunGracefully(ctx, leader.Callbacks{
 		OnStartedLeading: func(ctx context.Context, t *leader.Term) {
 			mu.Lock()
 			called := waitingSince

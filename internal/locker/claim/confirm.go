@@ -59,9 +59,25 @@ func (r *Refusal) Outage() bool {
 // timeout, which may be nil, ends that wait.
 func (b *Bid) Confirm(ctx context.Context, timeout <-chan time.Time) error {
 	group := b.Claims[0].registry.group
+	return b.confirm(func(decided <-chan struct{}) error { return group.AwaitUntil(ctx, decided, timeout) })
+}
+
+// ConfirmWhileClosing waits for the decision, and is then like Confirm. Only the nodes' timeouts limit its waits.
+func (b *Bid) ConfirmWhileClosing() error {
+	<-b.Decided()
+	return b.confirm(func(decided <-chan struct{}) error {
+		<-decided
+		return nil
+	})
+}
+
+// awaitDecision waits until a broadcast is decided, or returns why the wait was interrupted.
+type awaitDecision func(decided <-chan struct{}) error
+
+func (b *Bid) confirm(await awaitDecision) error {
 	won := b.Outcome() == quorum.Won
-	if won && group.Settings.Fencing {
-		if err := b.agreeOnToken(ctx, timeout); err != nil {
+	if won && b.Claims[0].registry.group.Settings.Fencing {
+		if err := b.agreeOnToken(await); err != nil {
 			return err
 		}
 	}

@@ -1,7 +1,6 @@
 package claim
 
 import (
-	"context"
 	"time"
 
 	"github.com/quorumlock/redlock/internal/locker/broadcast"
@@ -13,7 +12,7 @@ import (
 // agreeOnToken makes the largest token that any node has granted the fencing token of the new locks. It returns
 // nil once a majority has that token. If the nodes have granted different tokens, it first writes the largest back
 // to them (R10).
-func (b *Bid) agreeOnToken(ctx context.Context, timeout <-chan time.Time) error {
+func (b *Bid) agreeOnToken(await awaitDecision) error {
 	// All locks of one request have received the same replies, so it is enough to look at the first.
 	first := b.Claims[0]
 	first.mu.Lock()
@@ -33,7 +32,7 @@ func (b *Bid) agreeOnToken(ctx context.Context, timeout <-chan time.Time) error 
 		writeBacks = append(writeBacks, c.writeBackToken(b.Start, b.StallTimeout().Limit))
 	}
 	for _, writeBack := range writeBacks {
-		if err := first.registry.group.AwaitUntil(ctx, writeBack.Decided(), timeout); err != nil {
+		if err := await(writeBack.Decided()); err != nil {
 			return err
 		}
 		if written := writeBack.Tally(); written.Outcome != quorum.Won {

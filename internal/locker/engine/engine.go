@@ -125,7 +125,8 @@ func NewWithNodes(config Config, nodes []node.Node) Ref {
 func newEngine(config Config) *Engine {
 	e := &Engine{settings: config.Settings, makeUnreleasedError: config.NewUnreleasedError, closing: make(chan struct{})}
 	e.settings.Events.LogInBackground()
-	e.shutdown.firstStepDone = make(chan struct{})
+	e.shutdown.unlockWaitOver = make(chan struct{})
+	e.shutdown.releasesDone = make(chan struct{})
 	e.shutdown.done = make(chan struct{})
 	e.warnings.newNodes = make(map[int]bool)
 	e.group = broadcast.Group{Settings: &e.settings, Closing: e.closing, NewNodeError: config.NewNodeError}

@@ -15,14 +15,18 @@ import (
 
 // The first Close or Shutdown starts one goroutine, which shuts the Locker down in these steps:
 //
-//  1. It ends all locks and calls, and releases their keys for as long as the nodes answer.
-//  2. While a Shutdown is waiting, it repeats the releases that are still owed.
-//  3. It closes the nodes, and gives the observer and the logger a moment to catch up.
+//  1. It ends all calls, cancels the contexts of the held locks, and waits for their holders to unlock them.
+//  2. It leaves the remaining locks to expire, and waits for the releases for as long as the nodes answer.
+//  3. While a Shutdown is waiting, it repeats the releases that are still owed.
+//  4. It closes the nodes, and gives the observer and the logger a moment to catch up.
 //
 // Every Close and Shutdown waits for that goroutine. An observer may call Close, so the goroutine never calls the
 // observer itself, and waits for it only as long as [event.Queue.Flush] does.
 
 const (
+	// unlockWait is how long the holders have to unlock, unless the deadline of a Shutdown allows more.
+	unlockWait = 2 * time.Second
+
 	// repetitionPause is the pause between two repetitions of the owed releases.
 	repetitionPause = 250 * time.Millisecond
 
@@ -35,47 +39,22 @@ const (
 type shutdownState struct {
 	beginOnce sync.Once
 
-	// firstStepDone and done are closed after the first step and after the last.
-	firstStepDone chan struct{}
-	done          chan struct{}
+	// unlockWaitOver is closed when unlockWait has passed. releasesDone and done are closed after the second step and
+	// after the last.
+	unlockWaitOver chan struct{}
+	releasesDone   chan struct{}
+	done           chan struct{}
 
-	// unreleased has the values that the shutdown has left on the nodes, and clientsErr is the result of closing the
-	// clients. Both are set before done is closed.
-	unreleased []claim.Unreleased
-	clientsErr error
+	// notUnlocked has the names of the locks that were left to expire, and unreleased has the values whose release has
+	// failed. clientsErr is the result of closing the clients. All are set before done is closed.
+	notUnlocked []string
+	unreleased  []claim.Unreleased
+	clientsErr  error
 
-	// mu guards the fields below.
-	mu sync.Mutex
-	// waitingCalls counts the calls of Shutdown whose ctx has not ended.
-	waitingCalls int
-	// waitCtx ends with the last of those calls, through endWait.
-	waitCtx context.Context
-	endWait context.CancelFunc
-}
-
-// addWaitingCall makes the shutdown wait through an outage, until remove is called.
-func (s *shutdownState) addWaitingCall() (remove func()) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.waitingCalls == 0 {
-		s.waitCtx, s.endWait = context.WithCancel(context.Background())
-	}
-	s.waitingCalls++
-	return func() {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		s.waitingCalls--
-		if s.waitingCalls == 0 {
-			s.endWait()
-		}
-	}
-}
-
-// waitContext returns a context that lasts while any Shutdown waits. isWaiting is false if none does.
-func (s *shutdownState) waitContext() (ctx context.Context, isWaiting bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.waitCtx, s.waitingCalls > 0
+	// Every Shutdown waits for the end of an outage, but only one with a deadline prolongs the wait for Unlock. Without
+	// a deadline, it would hang on a lock that is held for the life of the process.
+	awaitingNodes  waitingCalls
+	awaitingUnlock waitingCalls
 }
 
 // Close implements redlock.Locker.Close.
@@ -86,28 +65,56 @@ func (e *Engine) Close() error {
 	maxTTL := e.group.MaxTTL()
 	expiresSoon := func(u claim.Unreleased) bool { return u.TTL <= maxTTL }
 	long := slices.DeleteFunc(slices.Clone(s.unreleased), expiresSoon)
-	return cmp.Or(e.unreleasedError(long, nil), s.clientsErr)
+	return cmp.Or(e.unreleasedError(s.notUnlocked, long, nil), s.clientsErr)
 }
 
 // Shutdown implements redlock.Locker.Shutdown.
 func (e *Engine) Shutdown(ctx context.Context) error {
 	s := &e.shutdown
-	stopWaiting := s.addWaitingCall()
+	e.awaitShutdownOrContext(ctx)
+	// An application may pass the ctx that a signal has ended, and must still get all that Close does. But it does not
+	// wait for as long as another Shutdown does.
+	select {
+	case <-s.releasesDone:
+	case <-s.unlockWaitOver:
+		if _, othersWait := s.awaitingUnlock.context(); othersWait {
+			if stillHeld := e.parts.Held.Names(); len(stillHeld) > 0 {
+				return e.unreleasedError(stillHeld, nil, ctx.Err())
+			}
+		}
+	}
+	<-s.releasesDone
+	if _, othersWait := s.awaitingNodes.context(); othersWait {
+		if unreleased := e.parts.Claims.Unreleased(); len(unreleased) > 0 {
+			return e.unreleasedError(s.notUnlocked, unreleased, ctx.Err())
+		}
+	}
+	<-s.done
+	return cmp.Or(e.unreleasedError(s.notUnlocked, s.unreleased, ctx.Err()), s.clientsErr)
+}
+
+// awaitShutdownOrContext begins the shutdown, and counts as a waiting call until it is done or ctx ends.
+func (e *Engine) awaitShutdownOrContext(ctx context.Context) {
+	s := &e.shutdown
+	s.awaitingNodes.add()
+	defer s.awaitingNodes.remove()
+	if _, hasDeadline := ctx.Deadline(); hasDeadline {
+		s.awaitingUnlock.add()
+		defer s.awaitingUnlock.remove()
+	}
 	e.beginShutdown()
 	select {
 	case <-s.done:
 	case <-ctx.Done():
 	}
-	stopWaiting()
-	// An application may pass the ctx that a signal has ended, and must still get all that Close does.
-	<-s.firstStepDone
-	if _, othersWait := s.waitContext(); othersWait {
-		if unreleased := e.parts.Claims.Unreleased(); len(unreleased) > 0 {
-			return e.unreleasedError(unreleased, ctx.Err())
-		}
-	}
-	<-s.done
-	return cmp.Or(e.unreleasedError(s.unreleased, ctx.Err()), s.clientsErr)
+}
+
+// ReleaseAllAndClose is like Close, but frees the held locks instead of waiting for their holders. It is for the cleanup
+// of tests.
+func (e *Engine) ReleaseAllAndClose() error {
+	e.beginShutdown()
+	e.parts.Held.ReleaseAll(&e.backgroundEvents)
+	return e.Close()
 }
 
 // beginShutdown marks the Locker as closed and starts the shutdown, unless that has been done. From then on no new
@@ -122,8 +129,11 @@ func (e *Engine) beginShutdown() {
 
 func (e *Engine) runShutdown() {
 	s := &e.shutdown
-	e.releaseEverything()
-	close(s.firstStepDone)
+	e.parts.Held.Interrupt()
+	e.parts.Waiters.Close()
+	e.awaitUnlocks()
+	e.finishReleases()
+	close(s.releasesDone)
 	e.waitOutOutage()
 	s.unreleased = e.parts.Claims.Unreleased()
 
@@ -139,15 +149,34 @@ func (e *Engine) runShutdown() {
 	close(s.done)
 }
 
-// releaseEverything ends the held locks and the waiting calls. While the nodes answer, it waits until they have released
-// all values and the waiters have left the queues. It then ends the subscriptions.
-func (e *Engine) releaseEverything() {
-	claims := e.parts.Claims.Tracked()
-	failedEarlier := e.parts.Claims.Owed()
-	for _, l := range e.parts.Held.Close() {
-		e.backgroundEvents.Add(l.EmitReleaseByClose)
+// awaitUnlocks waits until no lock is left, or else for unlockWait and for every Shutdown that has a deadline.
+func (e *Engine) awaitUnlocks() {
+	drained := e.parts.Held.Drained()
+	select {
+	case <-drained:
+		return
+	case <-time.After(unlockWait):
 	}
-	e.parts.Waiters.Close()
+	close(e.shutdown.unlockWaitOver)
+	for {
+		waitCtx, isWaiting := e.shutdown.awaitingUnlock.context()
+		if !isWaiting {
+			return
+		}
+		select {
+		case <-drained:
+			return
+		case <-waitCtx.Done():
+		}
+	}
+}
+
+// finishReleases leaves the remaining locks to expire. While the nodes answer, it waits until they have released all
+// other values and the waiters have left the queues. It then ends the subscriptions.
+func (e *Engine) finishReleases() {
+	failedEarlier := e.parts.Claims.Owed()
+	e.shutdown.notUnlocked = e.parts.Held.LeaveAll(&e.backgroundEvents)
+	claims := e.parts.Claims.Tracked()
 
 	ctx, cancel := e.whileNodesAnswer(context.Background())
 	defer cancel()
@@ -226,7 +255,7 @@ func (e *Engine) owesReleases() bool {
 // repeatReleasesWhile repeats the failed releases for as long as isNeeded returns true and a Shutdown waits.
 func (e *Engine) repeatReleasesWhile(isNeeded func() bool) {
 	for isNeeded() {
-		waitCtx, isWaiting := e.shutdown.waitContext()
+		waitCtx, isWaiting := e.shutdown.awaitingNodes.context()
 		if !isWaiting {
 			return
 		}

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -11,6 +12,8 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/event"
 	"github.com/quorumlock/redlock/node"
 )
+
+var errNotUnlocked = errors.New("Unlock was not called in time")
 
 // abandonedReportDelay is how long abandoned releases are collected for one event. A node that is down for long may
 // cause one for every Unlock.
@@ -67,17 +70,21 @@ func (e *Engine) reportAbandonedReleases() {
 	a.byNode = nil
 }
 
-// unreleasedError returns the error of Close or Shutdown for these values, or nil if there are none. ctxErr, which may
-// be nil, says why the wait for them has ended.
-func (e *Engine) unreleasedError(values []claim.Unreleased, ctxErr error) error {
-	if len(values) == 0 {
+// unreleasedError returns the error of Close or Shutdown for the names of the locks that were not unlocked, and the
+// values whose release has failed. It returns nil if there are none. ctxErr, which may be nil, says why the wait for them
+// has ended.
+func (e *Engine) unreleasedError(notUnlocked []string, values []claim.Unreleased, ctxErr error) error {
+	names := slices.Clone(notUnlocked)
+	for _, value := range values {
+		names = append(names, value.Name)
+	}
+	if len(names) == 0 {
 		return nil
 	}
-	names := make([]string, len(values))
-	for i, value := range values {
-		names[i] = value.Name
-	}
 	var reasons []error
+	if len(notUnlocked) > 0 {
+		reasons = append(reasons, errNotUnlocked)
+	}
 	for i := range e.group.Size() {
 		failedHere := func(value claim.Unreleased) bool { return value.ErrByNode[i] != nil }
 		if first := slices.IndexFunc(values, failedHere); first >= 0 {

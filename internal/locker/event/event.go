@@ -124,6 +124,8 @@ func logLevel(e *Event) (level slog.Level, logged bool) {
 			return slog.LevelWarn, true
 		}
 		return slog.LevelInfo, true
+	case LockDetached:
+		return slog.LevelWarn, e.Err != nil
 	case NodeUp, OverloadEnded:
 		return slog.LevelInfo, true
 	case TokenWrittenBack:

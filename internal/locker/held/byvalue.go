@@ -30,7 +30,7 @@ func (l *Lock) IsPermit() bool { return l.permits > 0 }
 func (l *Lock) ReleaseByValue(ctx context.Context) error {
 	began := time.Now()
 	h := &Handle{lock: l}
-	released := h.Err() == nil && l.endWithoutReleasingKeys(stateReleased, nil)
+	released := h.errIfEnded() == nil && l.endWithoutReleasingKeys(stateReleased, nil)
 	if !released && h.Err() != errs.ErrLost {
 		return l.errorForValue()
 	}
@@ -54,12 +54,17 @@ func (l *Lock) ExtendByValue(ctx context.Context, ttl time.Duration) (time.Time,
 	return time.Time{}, err
 }
 
-// mayLeaveKeysLocked reports whether the lock has run out, and was not being renewed. Another Locker may have extended it
-// by its value, so a release could end a lock that somebody relies on. If nobody has extended the keys, they expire by
-// themselves after the allowance for drift (R11). A permit cannot be extended in that way.
+// mayLeaveKeysLocked reports whether the keys are left to expire. That is so if Close has stopped waiting for Unlock,
+// unless placeholders replace them.
+//
+// It is also so if the lock has run out, and was not being renewed. Another Locker may have extended it by its value, so
+// a release could end a lock that somebody relies on. If nobody has extended the keys, they expire by themselves after
+// the allowance for drift (R11). A permit cannot be extended in that way.
 func (l *Lock) mayLeaveKeysLocked() bool {
-	endedWithoutUnlock := l.state == stateLost || l.state == stateClosed
-	if !endedWithoutUnlock || l.IsPermit() || l.downgradeClaim != nil || l.mayRenewAtLocked(l.now()) || !l.expiredLocked() {
+	if l.state == stateClosed || l.isAbandoned {
+		return l.claim.MinHold() == nil
+	}
+	if l.state != stateLost || l.IsPermit() || l.downgradeClaim != nil || l.mayRenewAtLocked(l.now()) || !l.expiredLocked() {
 		return false
 	}
 	// An extension that has failed may have reached the nodes, and must not keep the name taken. One by value is the
@@ -68,7 +73,7 @@ func (l *Lock) mayLeaveKeysLocked() bool {
 	return l.isManagedByValue || !extensionHasFailed
 }
 
-// LeavesKeys reports whether the lock has run out and leaves its keys. Only the nodes know whether its value is still held.
+// LeavesKeys reports whether the lock has ended and leaves its keys. Only the nodes know whether its value is still held.
 func (l *Lock) LeavesKeys() bool {
 	_ = l.expireIfDue()
 	l.mu.Lock()
@@ -79,7 +84,7 @@ func (l *Lock) LeavesKeys() bool {
 	return l.leavesKeys
 }
 
-// errorForValue returns the error for a call with the value of a lock that has ended.
+// errorForValue returns the error for a call with the value of a lock that has ended, or that Close has interrupted.
 func (l *Lock) errorForValue() error {
 	l.mu.Lock()
 	final := l.state
@@ -87,7 +92,7 @@ func (l *Lock) errorForValue() error {
 	switch final {
 	case stateLost:
 		return l.LossError()
-	case stateClosed:
+	case stateHeld, stateDowngrading, stateClosed:
 		return errs.ErrClosed
 	case stateDetached:
 		return errs.Because(errs.ErrNoQuorum, "the lock was detached during the call: try again")
@@ -117,8 +122,8 @@ func (h *Handle) Detach() (value string, err error) {
 		return "", errs.Because(errs.ErrConfig, "Detach: a Downgrade is in progress")
 	}
 	c := l.Claim()
-	l.table.remove(l)
 	c.Detach()
+	l.table.remove(l)
 	l.emit(eventContext{l.ctx}, event.Event{Kind: event.LockDetached})
 	return c.Value(), nil
 }

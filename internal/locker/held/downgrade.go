@@ -27,14 +27,14 @@ func (h *Handle) Downgrade(ctx context.Context) error {
 	}
 	bid = l.runDowngradeRounds(ctx, bid)
 	err = bid.Confirm(ctx, nil)
+	if err != nil && l.table.group.Closed() {
+		// Close has ended the waits, but the lock cannot be renewed until the Downgrade is complete.
+		ctx = context.WithoutCancel(ctx)
+		err = bid.ConfirmWhileClosing()
+	}
 	if bid.WroteTokenBack {
 		token := bid.Claims[0].Token()
 		l.settings().Events.Emit(ctx, event.Event{Kind: event.TokenWrittenBack, ID: l.events.id, Name: l.name, Token: token})
-	}
-	if err == errs.ErrClosed {
-		// Close is about to end the lock.
-		<-l.ctx.Done()
-		return h.Err()
 	}
 	if err != nil {
 		return h.failDowngrade(ctx, bid, err)
@@ -68,6 +68,7 @@ func (l *Lock) beginDowngrade() (*claim.Bid, error) {
 	now := l.now()
 	bid := l.claim.NewDowngradeLocked(l.downgradeTTLLocked(now), now)
 	if bid == nil {
+		l.transitionLocked(stateHeld)
 		return nil, errs.ErrClosed
 	}
 	l.downgradeClaim = bid.Claims[0]

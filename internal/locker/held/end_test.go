@@ -50,7 +50,7 @@ func TestCallsOnAnEndedLockReportTheCause(t *testing.T) {
 			ending.end(f, lock)
 
 			var cause error
-			h.Lock().OnEnd(func(_ *held.Lock, err error) { cause = err })
+			h.Lock().OnCancel(func(_ *held.Lock, err error) { cause = err })
 			require.ErrorIs(f, cause, ending.cause)
 			work, stop := held.NewWorkContext(f.Context(), lock.Context(), h)
 			defer stop()

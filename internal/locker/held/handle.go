@@ -60,11 +60,21 @@ func (h *Handle) Err() error {
 	if h.unlockedWhileHeld.Load() {
 		return errs.ErrReleased
 	}
-	err := h.lock.expireIfDue()
-	if err == errs.ErrClosed {
-		return errs.Detail(errs.ErrReleased, errs.ErrClosed)
+	return h.lock.expireIfDue()
+}
+
+// errIfEnded is like Err, but returns nil for a lock that Close has only interrupted.
+func (h *Handle) errIfEnded() error {
+	err := h.Err()
+	if err != errs.ErrClosed {
+		return err
 	}
-	return err
+	h.lock.mu.Lock()
+	defer h.lock.mu.Unlock()
+	if h.lock.state == stateClosed {
+		return errLeftToExpire
+	}
+	return h.lock.state.err()
 }
 
 // Name implements redlock.Lock.Name.
@@ -108,7 +118,7 @@ func (h *Handle) Until() time.Time {
 
 // SetMinHold implements redlock.Lock.SetMinHold.
 func (h *Handle) SetMinHold(d time.Duration) {
-	if h.Err() != nil {
+	if h.errIfEnded() != nil {
 		return
 	}
 	h.lock.mu.Lock()

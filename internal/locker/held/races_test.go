@@ -118,7 +118,7 @@ func TestUnlockDuringRenewal(t *testing.T) {
 			}
 		}
 		// This keeps Unlock from releasing the keys until the extension has seen the ended lock.
-		handle.Lock().OnEnd(func(*held.Lock, error) { <-extended })
+		handle.Lock().OnCancel(func(*held.Lock, error) { <-extended })
 		_ = handle.Extend(context.Background())
 		close(extended)
 		if err := <-unlocked; err != nil || nodes[1].released.Load() == 0 {

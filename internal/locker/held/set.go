@@ -19,7 +19,7 @@ func FirstEnded(handles []*Handle) int {
 			now = l.now()
 		}
 		l.mu.Lock()
-		valid := !l.state.ended() && now.Before(l.validUntil)
+		valid := l.errLocked() == nil && now.Before(l.validUntil)
 		l.mu.Unlock()
 		if (!valid || h.unlockedWhileHeld.Load()) && h.Err() != nil {
 			return i

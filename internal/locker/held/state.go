@@ -18,7 +18,7 @@ const (
 	stateLost
 	// stateReleased means that Unlock has ended the lock.
 	stateReleased
-	// stateClosed means that the Locker's Close has ended the lock.
+	// stateClosed means that the Locker's Close has stopped waiting for Unlock.
 	stateClosed
 	// stateDetached means that Detach has ended the lock and left its keys for another process.
 	stateDetached
@@ -49,6 +49,21 @@ func (s state) err() error {
 	return nil
 }
 
+// errLocked returns why the holder must stop, or nil if it may continue. A lock that Close has interrupted is still held.
+func (l *Lock) errLocked() error {
+	if !l.state.ended() && !l.interruptedAt.IsZero() {
+		return errs.ErrClosed
+	}
+	return l.state.err()
+}
+
+// HasEnded reports whether the lock is no longer held. Unlike Err, it does not count an interruption by Close.
+func (l *Lock) HasEnded() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.state.ended()
+}
+
 // transitionLocked changes the state, and returns false if next may not follow the present state.
 func (l *Lock) transitionLocked(next state) bool {
 	if !slices.Contains(allowedNextStates[l.state], next) {
@@ -62,14 +77,14 @@ func (l *Lock) transitionLocked(next state) bool {
 func (l *Lock) expiredLocked() bool { return !l.now().Before(l.validUntil) }
 
 // expireIfDue ends the lock as lost if its validity has run out, without waiting for the timer. It returns
-// why the lock has ended, or nil if it is held.
+// why the holder must stop, or nil if it may continue.
 func (l *Lock) expireIfDue() error {
 	l.mu.Lock()
-	current := l.state
-	isDue := !current.ended() && l.expiredLocked()
+	err := l.errLocked()
+	isDue := !l.state.ended() && l.expiredLocked()
 	l.mu.Unlock()
 	if !isDue {
-		return current.err()
+		return err
 	}
 	// Another goroutine may end the lock first, for another reason. So the state is read again.
 	l.loseAndEmit()
@@ -96,28 +111,33 @@ func (l *Lock) endWithoutReleasingKeys(final state, lossCause error) bool {
 	if final == stateLost {
 		l.recordLossLocked(lossCause)
 	}
-	// The contexts are cancelled under the mutex, so whoever sees the new state also finds them ended.
-	l.cancel(final.err())
-	for _, cancel := range l.workCancels {
-		cancel(final.err())
-	}
+	l.cancelContextsLocked()
 	l.stopShortRenewalsLocked()
-	onEnd := l.onEnd
+	onCancel := l.onCancel
 	l.mu.Unlock()
 
 	l.table.renewals.Remove(&l.renewal.entry)
-	if onEnd != nil {
-		onEnd(l, final.err())
+	if onCancel != nil {
+		onCancel(l, final.err())
 	}
 	return true
 }
 
-// OnEnd registers the one function that is called when the lock ends, with ErrLost, ErrReleased or
-// ErrClosed. If the lock has ended already, the function is called at once.
-func (l *Lock) OnEnd(f func(l *Lock, cause error)) {
+// cancelContextsLocked cancels the contexts under the mutex, so that whoever sees the new state also finds them ended.
+func (l *Lock) cancelContextsLocked() {
+	cause := l.errLocked()
+	l.cancel(cause)
+	for _, cancel := range l.workCancels {
+		cancel(cause)
+	}
+}
+
+// OnCancel registers the one function that is called when Close interrupts the lock, and when the lock ends. Its cause
+// is ErrLost, ErrReleased or ErrClosed. If either has happened already, the function is called at once.
+func (l *Lock) OnCancel(f func(l *Lock, cause error)) {
 	l.mu.Lock()
-	l.onEnd = f
-	cause := l.state.err()
+	l.onCancel = f
+	cause := l.errLocked()
 	l.mu.Unlock()
 	if cause != nil {
 		f(l, cause)

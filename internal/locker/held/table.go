@@ -6,7 +6,8 @@
 // Each confirmed renewal extends a lock's validity (renew.go). A lock ends exactly once: it is released, lost, closed
 // or detached (state.go). Ending a lock cancels its contexts immediately (context.go, workcontext.go). Releasing its
 // keys is a separate step (unlock.go), because the keys of a lost lock must stay on the nodes until its validity
-// expires. If another Locker may have extended the lock, its keys are left to expire (byvalue.go).
+// expires. If another Locker may have extended the lock, its keys are left to expire (byvalue.go). So are the keys
+// of a lock that is not unlocked in time when the Locker closes (closing.go).
 //
 // The [Table] contains all locks of one Locker, and the schedules that renew and expire them. Renewals that are due are
 // sent together in bundles, regardless of their TTLs (bundles.go). While nodes are in quarantine, a long lock is
@@ -21,6 +22,7 @@
 package held
 
 import (
+	"context"
 	"maps"
 	"slices"
 	"sync"
@@ -57,6 +59,10 @@ type Table struct {
 	// roundDownRenewalTime.
 	renewalRoundingOrigin time.Time
 
+	// drained is cancelled, through markDrained, when the Locker is closed and has no locks left.
+	drained     context.Context
+	markDrained context.CancelFunc
+
 	// mu guards the fields below.
 	mu sync.Mutex
 
@@ -90,6 +96,7 @@ func NewTable(
 		renewalRoundingOrigin: group.Clock.Now(),
 		locksByValue:          make(map[string]*Lock),
 	}
+	t.drained, t.markDrained = context.WithCancel(context.Background())
 	t.renewals = timers.New(group.Clock, heartbeat, t.onRenewalsDue)
 	t.shortRenewals = timers.New(group.Clock, heartbeat, t.onShortRenewalsDue)
 	return t
@@ -122,6 +129,7 @@ func (t *Table) remove(l *Lock) {
 	t.expiries.Remove(&l.expiryEntry)
 	t.mu.Lock()
 	delete(t.locksByValue, l.claim.Value()) // The claim of a lock that has ended does not change.
+	t.signalIfDrainedLocked()
 	t.mu.Unlock()
 	if t.group.Settings.Revocation {
 		t.subscriptions.Release()
@@ -145,21 +153,6 @@ func (t *Table) Locks() []*Lock {
 
 // Scheduled returns the number of renewals and expiries that are scheduled.
 func (t *Table) Scheduled() int { return t.renewals.Len() + t.shortRenewals.Len() + t.expiries.Len() }
-
-// Close ends all locks and starts to release their keys. The Locker must already be marked as closed, so that no
-// lock is added meanwhile. Close emits no event, because an observer could block it. The caller must call
-// EmitReleaseByClose on each lock of the result.
-func (t *Table) Close() (ended []*Lock) {
-	for _, l := range t.Locks() {
-		if l.endWithoutReleasingKeys(stateClosed, nil) {
-			ended = append(ended, l)
-		}
-		// The keys of a lock that was lost earlier are released too. They would stay until the end of its validity.
-		l.releaseKeys()
-	}
-	t.StopTimers()
-	return ended
-}
 
 // StopTimers stops the renewal and the expiry of all locks.
 func (t *Table) StopTimers() {

@@ -60,12 +60,12 @@ func (c workContext) Value(key any) any {
 }
 
 // registerWorkCancel registers the cancel function of a workContext, to be called when the lock ends or its handle h is
-// unlocked. If the lock has ended already, registerWorkCancel calls the function at once.
+// unlocked. If the lock has ended or was interrupted, registerWorkCancel calls the function at once.
 func (l *Lock) registerWorkCancel(h *Handle, cancel context.CancelCauseFunc) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.state.ended() {
-		cancel(l.state.err())
+	if err := l.errLocked(); err != nil {
+		cancel(err)
 		return
 	}
 	if l.workCancels == nil {

@@ -1,0 +1,110 @@
+package held
+
+import (
+	"context"
+
+	"github.com/quorumlock/redlock/internal/locker/errs"
+	"github.com/quorumlock/redlock/internal/locker/event"
+)
+
+// A Locker closes its locks in two steps. Interrupt asks the holders to stop, while their locks stay held and renewed.
+// After a wait for Unlock, LeaveAll gives up the remaining locks. It must not free them, because their holders may still
+// be working.
+
+// errLeftToExpire is the result of an Unlock that comes after LeaveAll.
+var errLeftToExpire = errs.Because(errs.ErrClosed, "the lock was not unlocked in time, and is left to expire")
+
+// Interrupt cancels the contexts of all locks. The Locker must already be marked as closed, so that no lock is added
+// afterwards.
+func (t *Table) Interrupt() {
+	for _, l := range t.Locks() {
+		l.interrupt()
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.signalIfDrainedLocked()
+}
+
+// Drained returns a channel that is closed when the Locker is closed and has no locks left.
+func (t *Table) Drained() <-chan struct{} { return t.drained.Done() }
+
+func (t *Table) signalIfDrainedLocked() {
+	if len(t.locksByValue) == 0 && t.group.Closed() {
+		t.markDrained()
+	}
+}
+
+func (l *Lock) interrupt() {
+	l.mu.Lock()
+	if l.errLocked() != nil {
+		l.mu.Unlock()
+		return
+	}
+	l.interruptedAt = l.now()
+	l.cancelContextsLocked()
+	onCancel := l.onCancel
+	l.mu.Unlock()
+	if onCancel != nil {
+		onCancel(l, errs.ErrClosed)
+	}
+}
+
+// wasInterrupted reports whether the Locker began to close while the lock was held.
+func (l *Lock) wasInterrupted() bool { return context.Cause(l.ctx) == errs.ErrClosed }
+
+// Names returns the names of the locks in the table. The name of a permit includes the number of its slot.
+func (t *Table) Names() []string {
+	var names []string
+	for _, l := range t.Locks() {
+		names = append(names, l.nameOnNodes())
+	}
+	return names
+}
+
+func (l *Lock) nameOnNodes() string { return l.settings().Keys.Name(l.Claim().Key()) }
+
+// LeaveAll ends the locks that have not been unlocked, and leaves their keys to expire. It returns their names, except
+// for the locks whose MinHold was meant to outlast the Locker. The events go to the queue, because an observer could
+// block the caller.
+func (t *Table) LeaveAll(events *event.Queue) (names []string) {
+	for _, l := range t.Locks() {
+		wasHeld := l.endWithoutReleasingKeys(stateClosed, nil)
+		last := event.Event{Kind: event.LockDetached}
+		if isUnexpected := l.leaveKeys(); isUnexpected {
+			names = append(names, l.nameOnNodes())
+			last.Err = errLeftToExpire
+		}
+		if wasHeld {
+			events.Add(func() { l.emit(eventContext{l.ctx}, last) })
+		}
+	}
+	t.StopTimers()
+	return names
+}
+
+// leaveKeys disposes of the keys of a lock that has ended, without shortening their lives. It reports whether they keep
+// the name taken although the application has not asked for that.
+func (l *Lock) leaveKeys() (isUnexpected bool) {
+	l.mu.Lock()
+	// The holder of a lost lock may rely on its validity too, until it calls Unlock.
+	if l.state == stateLost && !l.keysReleased && !l.expiredLocked() {
+		l.isAbandoned = true
+	}
+	hasRunningHold := l.state == stateClosed && l.minHold > l.interruptedAt.Sub(l.acquiredAt)
+	isUnexpected = (l.isAbandoned || l.state == stateClosed) && !hasRunningHold
+	l.mu.Unlock()
+	l.releaseKeys()
+	return isUnexpected
+}
+
+// ReleaseAll releases all locks of a closed Locker, even if their holders are still working. Only the cleanup of a test
+// may do that.
+func (t *Table) ReleaseAll(events *event.Queue) {
+	for _, l := range t.Locks() {
+		l.interrupt()
+		if wasHeld := l.endWithoutReleasingKeys(stateReleased, nil); wasHeld {
+			events.Add(func() { l.emit(eventContext{l.ctx}, event.Event{Kind: event.ReleaseEnded}) })
+		}
+		l.releaseKeys()
+	}
+}
