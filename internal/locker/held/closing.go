@@ -63,38 +63,30 @@ func (t *Table) Names() []string {
 
 func (l *Lock) nameOnNodes() string { return l.settings().Keys.Name(l.Claim().Key()) }
 
-// LeaveAll ends the locks that have not been unlocked, and leaves their keys to expire. It returns their names, except
-// for the locks whose MinHold was meant to outlast the Locker. The events go to the queue, because an observer could
-// block the caller.
+// LeaveAll ends the locks that have not been unlocked, and leaves their keys to expire. It returns the names of the
+// locks that were still held, unless a MinHold was meant to keep them taken. The events go to the queue, because an
+// observer could block the caller.
 func (t *Table) LeaveAll(events *event.Queue) (names []string) {
 	for _, l := range t.Locks() {
 		wasHeld := l.endWithoutReleasingKeys(stateClosed, nil)
+		l.mu.Lock()
+		// The holder of a lost lock may rely on its validity too, until it calls Unlock.
+		l.isAbandoned = l.state == stateLost && !l.expiredLocked()
+		hadRunningMinHold := l.minHold > l.interruptedAt.Sub(l.acquiredAt)
+		l.mu.Unlock()
+		l.releaseKeys()
+		if !wasHeld {
+			continue
+		}
 		last := event.Event{Kind: event.LockDetached}
-		if isUnexpected := l.leaveKeys(); isUnexpected {
+		if !hadRunningMinHold {
 			names = append(names, l.nameOnNodes())
 			last.Err = errLeftToExpire
 		}
-		if wasHeld {
-			events.Add(func() { l.emit(eventContext{l.ctx}, last) })
-		}
+		events.Add(func() { l.emit(eventContext{l.ctx}, last) })
 	}
 	t.StopTimers()
 	return names
-}
-
-// leaveKeys disposes of the keys of a lock that has ended, without shortening their lives. It reports whether they keep
-// the name taken although the application has not asked for that.
-func (l *Lock) leaveKeys() (isUnexpected bool) {
-	l.mu.Lock()
-	// The holder of a lost lock may rely on its validity too, until it calls Unlock.
-	if l.state == stateLost && !l.keysReleased && !l.expiredLocked() {
-		l.isAbandoned = true
-	}
-	hasRunningHold := l.state == stateClosed && l.minHold > l.interruptedAt.Sub(l.acquiredAt)
-	isUnexpected = (l.isAbandoned || l.state == stateClosed) && !hasRunningHold
-	l.mu.Unlock()
-	l.releaseKeys()
-	return isUnexpected
 }
 
 // ReleaseAll releases all locks of a closed Locker, even if their holders are still working. Only the cleanup of a test
