@@ -135,7 +135,7 @@ type NoConn = driver.NoConn
 // without a password. The Dialer picks up later changes to the returned options, but not changes to a copy.
 //
 // ParseURL returns an error for addresses that redis.Options cannot represent: cluster addresses, Sentinel addresses,
-// and addresses with the namespace, guard or groups option.
+// and addresses with the namespace, guard or groups option. Unlike redis.ParseURL, it also rejects an empty host.
 //
 // [address formats]: https://github.com/quorumlock/redlock/blob/main/docs/reference.md#addresses
 func ParseURL(raw string) (*redis.Options, error) { return address.ParseOptions(raw) }

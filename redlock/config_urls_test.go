@@ -83,7 +83,7 @@ func TestOpenBadURLs(t *testing.T) {
 		"", " ", "localhost", "localhost:6379", "127.0.0.1:6379", "http://127.0.0.1:6379", "redis://127.0.0.1:port",
 		"redis://[::1:6379", "redis://127.0.0.1:6379/zero", "redis://127.0.0.1:6379/0/1",
 		"redis://127.0.0.1?db=first", "unix://", "://", "redis://%zz", "redis://127.0.0.1:6379\n",
-		"redis://127.0.0.1:1;redis://127.0.0.1:2",
+		"redis://127.0.0.1:1;redis://127.0.0.1:2", "redis://:2",
 	} {
 		err := errOf(redlock.Open([]string{"redis://127.0.0.1:1", bad}))
 		f.assertConfigError(err, "node 2: ", "redis://user:password@host:6379/0")

@@ -48,8 +48,8 @@ import (
 //
 // To use a custom [crypto/tls.Config], create the go-redis clients yourself and pass them to [New].
 //
-// Open returns [ErrConfig] if an address is invalid, and otherwise the same errors as New. Error messages never include
-// passwords.
+// Open returns [ErrConfig] if an address is invalid or has an empty host, and otherwise the same errors as New. Error
+// messages never include passwords.
 //
 // [address reference]: https://github.com/quorumlock/redlock/blob/main/docs/reference.md#addresses
 func Open(urls []string, opts ...Option) (*Locker, error) {

@@ -149,6 +149,8 @@ func Parse(text string) (*Address, error) {
 		return nil, errors.New("the node list must not contain comments or code fences: remove those lines")
 	case len(redisURLStart.FindAllString(text, 2)) > 1:
 		return nil, syntaxError("multiple URLs in a single list element (separate them with SplitNodes)")
+	case lonePort.MatchString(text):
+		return nil, errEmptyHost
 	case isConnectionString(text):
 		takeApart = parseConnectionString
 	}

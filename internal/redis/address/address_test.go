@@ -127,7 +127,7 @@ func TestParseValidAddresses(t *testing.T) {
 // ParseOptions must return the same options as redis.ParseURL for these URLs.
 func TestAgreesWithGoRedis(t *testing.T) {
 	for _, text := range []string{
-		"redis://", "redis:", "redis:///3", "redis://:7", "REDIS://h/", "redis://h//2/", "redis://h#x", "redis://[fe80::1%25eth0]:1",
+		"REDIS://h/", "redis://h//2/", "redis://h#x", "redis://[fe80::1%25eth0]:1",
 		"redis://me@corp:a:b%2F,;=@h:1/2?db=3&db=4", "redis://h/2?db=", "redis://my_host?&pool_fifo", "redis://hôte",
 		"rediss://h?skip_verify=true&skip_verify=", "rediss://[::1]:1?skip_verify=1", "unix:/s", "unix://u:p@h/my dir/s?db=1",
 		"redis://h?protocol=3&client_name=a+b&dial_timeout=3&max_retries=-1&conn_max_lifetime=1m",
@@ -221,12 +221,30 @@ func TestParseInvalidAddresses(t *testing.T) {
 		"redis://h?addr=g:1":                       "addr requires a Sentinel deployment",
 		"redis+sentinel://h":                       "missing master name",
 		"redis+sentinel://h/m/x":                   "the path must be a master name followed by",
-		"redis+sentinel://h,/m":                    "one of the hosts is empty",
+		"h:1,abortConnect=False :2,password=p":     "each node on a separate line",
 		"redis+sentinel://h/m?addr=":               "addr must be the host:port",
 		"redis+sentinel://h/m?replica_only=true":   "replica_only is not supported",
 	} {
 		if _, err := Parse(text); !strings.Contains(fmt.Sprint(err), wantText) {
 			t.Errorf("%s: %v, want %q", text, err, wantText)
+		}
+	}
+}
+
+// Each address is what remains of a valid one if the variable for a host is unset or blank.
+func TestEmptyHostIsRejected(t *testing.T) {
+	for _, text := range []string{
+		"redis://", "redis:", "redis://:", "redis://:6379", "redis:///3", "redis://?password=secret", "rediss://u:secret@:6379/0",
+		"redis://:secret@", "redis:// ", "redis:// :6379", "redis://u:secret@\t:6379",
+		":6379", " :6379", ":6380,password=secret,ssl=True",
+		"redis+sentinel://:secret@:26379/m", "redis+sentinel:///m?addr=h:1", "redis+sentinel://h,/m", "redis://:26379?master_name=m",
+		"redis+sentinel://h/m?addr=:26379&password=secret", "redis+sentinel://h/m?addr=",
+		"redis+cluster://u:secret@:6379", "redis+cluster://h:1,:2", "redis+cluster://h?addr=:6379",
+		"redis+cluster://h?addr=g:1,:2", "redis+cluster://h?addr=%20:6379",
+	} {
+		_, err := Parse(text)
+		if shown := fmt.Sprint(err); !strings.Contains(shown, "the host is empty") || strings.Contains(shown, "secret") {
+			t.Errorf("%q: %v, want an error about the empty host, without the password", text, err)
 		}
 	}
 }

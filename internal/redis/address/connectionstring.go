@@ -28,8 +28,8 @@ var (
 	connectionStringHead = regexp.MustCompile(`^` + connectionStringHeadPattern)
 	// connectionStringPassword matches the name of a password that follows a separator.
 	connectionStringPassword = regexp.MustCompile(`(?i)[,;\s]\w*password\s*=`)
-	// endpointAtEnd matches the end of a value that has swallowed the endpoint of the next address.
-	endpointAtEnd = regexp.MustCompile(`[\s;]` + endpointPattern + `:\d+$`)
+	// endpointAtEnd matches the end of a value that has swallowed the endpoint of the next address, whose host may be empty.
+	endpointAtEnd = regexp.MustCompile(`[\s;](?:` + endpointPattern + `)?:\d+$`)
 	// azureHost matches the host names of Azure Cache for Redis and Azure Managed Redis.
 	azureHost = regexp.MustCompile(`(?i)\.(redis\.cache\.(windows\.net|chinacloudapi\.cn|usgovcloudapi\.net)|` +
 		`redis\.azure\.net|redisenterprise\.cache\.azure\.net)$`)

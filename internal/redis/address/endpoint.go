@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/netip"
 	"net/url"
+	"regexp"
 	"strings"
 	"unicode"
 )
@@ -17,18 +18,31 @@ const (
 	azureTLSPort = "6380"
 )
 
-// endpoint is a host and a port. Either is empty if the address leaves it out.
+// emptyHostReason explains why an empty host is refused. go-redis takes it for localhost, where each machine would lock
+// on its own server.
+const emptyHostReason = "the host is empty (check for an unset variable, or write localhost if you mean this machine)"
+
+var (
+	errEmptyHost = syntaxError(emptyHostReason)
+	// lonePort matches a port without a host, alone or at the start of a connection string.
+	lonePort = regexp.MustCompile(`^\s*:\d+\s*(?:,|$)`)
+)
+
+// endpoint is a host and a port. The port is empty if the address leaves it out.
 type endpoint struct{ host, port string }
 
-// withDefaults returns the endpoint in the form that a dialer takes.
-func (e endpoint) withDefaults(port string) string {
-	return net.JoinHostPort(cmp.Or(e.host, "localhost"), cmp.Or(e.port, port))
+// withDefaultPort returns the endpoint in the form that a dialer takes.
+func (e endpoint) withDefaultPort(port string) string {
+	return net.JoinHostPort(e.host, cmp.Or(e.port, port))
 }
 
 // parseEndpoints reads texts of the form host:port.
 func parseEndpoints(texts []string) ([]endpoint, error) {
 	var endpoints []endpoint
 	for _, text := range texts {
+		if strings.TrimSpace(text) == "" || lonePort.MatchString(text) {
+			return nil, errEmptyHost // checkHost would report whitespace as a stray character.
+		}
 		if err := checkHost(text); err != nil {
 			return nil, err
 		}
@@ -40,8 +54,8 @@ func parseEndpoints(texts []string) ([]endpoint, error) {
 			// net/url takes "user:password:host" for one host, which would be dialled and shown.
 			return nil, syntaxError("too many colons in the host, or missing @ after the password")
 		}
-		if len(texts) > 1 && u.Hostname() == "" {
-			return nil, syntaxError("one of the hosts is empty")
+		if u.Hostname() == "" {
+			return nil, errEmptyHost
 		}
 		endpoints = append(endpoints, endpoint{host: u.Hostname(), port: u.Port()})
 	}

@@ -102,9 +102,9 @@ func (d *draft) resolveEndpoints(a *Address, s *settings) error {
 		return errors.New("the connection string lists multiple hosts, but a node is a single master: " +
 			"use a separate connection string for each master; for a cluster, use " + clusterForm)
 	case d.isConnectionString && a.tls != nil:
-		a.endpoints = []string{d.endpoints[0].withDefaults(azureTLSPort)}
+		a.endpoints = []string{d.endpoints[0].withDefaultPort(azureTLSPort)}
 	default:
-		a.endpoints = []string{d.endpoints[0].withDefaults(defaultPort)}
+		a.endpoints = []string{d.endpoints[0].withDefaultPort(defaultPort)}
 	}
 	return nil
 }
@@ -112,11 +112,14 @@ func (d *draft) resolveEndpoints(a *Address, s *settings) error {
 // resolveSeveralEndpoints joins the hosts of a URL with those of the option addr. kind says in an error what they are.
 func (d *draft) resolveSeveralEndpoints(a *Address, s *settings, kind, port string) error {
 	further, err := parseEndpoints(s.furtherAddrs)
-	if err != nil || slices.Contains(s.furtherAddrs, "") {
+	if errors.Is(err, errEmptyHost) {
+		return fmt.Errorf("option addr must be the host:port of %s, but %s", kind, emptyHostReason)
+	}
+	if err != nil {
 		return errors.New("option addr must be the host:port of " + kind)
 	}
 	for _, server := range slices.Concat(d.endpoints, further) {
-		a.endpoints = append(a.endpoints, server.withDefaults(port))
+		a.endpoints = append(a.endpoints, server.withDefaultPort(port))
 	}
 	return nil
 }

@@ -117,7 +117,8 @@ func parseURL(text string) (*draft, error) {
 		hosts = strings.Split(parts.hosts, ",")
 	}
 	endpoints, err := parseEndpoints(hosts)
-	if err != nil {
+	needsNoHost := known.socket && errors.Is(err, errEmptyHost)
+	if err != nil && !needsNoHost {
 		return nil, err
 	}
 	u, err := url.Parse(parts.scheme + "://" + parts.userInfo + parts.tail)
