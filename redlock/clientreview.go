@@ -25,7 +25,7 @@ var errWrappedClient = errors.New("requests use the connection pool and hooks of
 // Locker must not use a client. They collect lesser problems as warnings, and record a hook's key prefix in the settings.
 type clientReview struct {
 	settings *settings.Locker
-	// hasVoters is true for cluster voters, which exclude no other library regardless of their prefix.
+	// hasVoters is true for cluster voters, whose namespace cannot contain a hash tag.
 	hasVoters bool
 	warnings  []string
 }
@@ -37,6 +37,9 @@ func (r *clientReview) checkNode(client redis.UniversalClient) error {
 		return errHooksUnavoidable
 	}
 	inner := userclient.Unwrap(client)
+	if err := r.checkFields(inner); err != nil {
+		return err
+	}
 	single, pipelined := r.probe(inner)
 	crash := pipelined.Panic
 	if _, isPlain := inner.(*redis.Client); isPlain && !hasOwnConnections {
@@ -52,29 +55,30 @@ func (r *clientReview) checkNode(client redis.UniversalClient) error {
 	case crash != nil:
 		return fmt.Errorf("%w: pass a client without that hook, or pass an unwrapped *redis.Client and use WithoutHooks", crash)
 	}
-	return r.reportMismatch(r.compareKeys(single, pipelined.Key, pipelineAdvice))
+	return r.compareKeys(single.Key, pipelined.Key)
 }
 
-// checkBehindSentinel reviews a client from redis.NewFailoverClusterClient, whose hooks the Locker skips. It does so
-// with or without WithoutHooks, so a dropped prefix is never an error.
-func (r *clientReview) checkBehindSentinel(client *redis.ClusterClient) error {
+// checkBypassed reviews a ClusterClient from which the Locker takes only the options, and whose hooks it therefore skips.
+func (r *clientReview) checkBypassed(client *redis.ClusterClient) error {
+	if err := r.checkFields(client); err != nil {
+		return err
+	}
 	lockerKey, err := r.checkServerClients(client)
 	if err != nil {
 		return err
 	}
-	r.warn(r.compareKeys(r.probeCommand(client), lockerKey, "pass a redis.NewFailoverClient, and do not use WithoutHooks"))
-	return nil
+	hookedKey := r.probeCommand(client).Key
+	if hookedKey == lockerKey {
+		return nil // The option NewClient adds the same hook.
+	}
+	// Any other change by the hooks of NewClient applies to the application's keys and the Locker's keys alike.
+	return r.compareKeys(hookedKey, userclient.SampleKey)
 }
 
-// checkVoters reviews the client of cluster voters, which skip its hooks. All voters do so, with or without WithoutHooks,
-// so a dropped prefix is never an error.
-func (r *clientReview) checkVoters(client *redis.ClusterClient) error {
-	lockerKey, err := r.checkServerClients(client)
-	if err != nil {
-		return err
-	}
-	r.warn(r.compareKeys(r.probeCommand(client), lockerKey, "use WithNamespace to separate applications"))
-	return nil
+// checkFields refuses a client whose hooks are unreadable. An unreadable closed state only keeps the Locker running.
+func (r *clientReview) checkFields(client redis.UniversalClient) error {
+	r.warn(userclient.CheckClosedField(client))
+	return userclient.CheckHookFields(client)
 }
 
 // checkServerClients reviews the hooks that the option NewClient adds, and returns what the Locker's sample key becomes.
@@ -82,6 +86,9 @@ func (r *clientReview) checkServerClients(client *redis.ClusterClient) (lockerKe
 	const skipsHooks = false
 	server := cluster.FromOptions(client.Options(), r.settings.NodeTimeout, skipsHooks).NewSlotClient(0)
 	defer server.Close()
+	if err := r.checkFields(server); err != nil {
+		return "", err
+	}
 	single, pipelined := r.probe(server)
 	crash := pipelined.Panic
 	if single.Panic != nil && !r.settings.SkipsHooks {
@@ -92,7 +99,7 @@ func (r *clientReview) checkServerClients(client *redis.ClusterClient) (lockerKe
 	if crash != nil {
 		return "", fmt.Errorf("%w: use WithoutHooks", crash)
 	}
-	return pipelined.Key, r.reportMismatch(r.compareKeys(single, pipelined.Key, pipelineAdvice))
+	return pipelined.Key, r.compareKeys(single.Key, pipelined.Key)
 }
 
 // probe returns the effect of the hooks on a single command, as redsync sends it, and on the Locker's pipelines.
@@ -114,9 +121,9 @@ func (r *clientReview) sampleKeyInNamespace() string {
 	return string(r.settings.Keys.Namespace) + userclient.SampleKey
 }
 
-// probeCommand warns if the result may be incomplete. Every reviewed client passes through it.
+// probeCommand warns if a hook panics. That is no reason to refuse the client: the hook may only trace requests, and no
+// Locker can apply it, so all Lockers use the same keys.
 func (r *clientReview) probeCommand(client redis.UniversalClient) userclient.Probe {
-	r.warn(userclient.CheckFields(client))
 	single := userclient.ProbeCommand(client, r.settings.NodeTimeout)
 	if single.Panic != nil {
 		single.Panic = userclient.PanicOnKey(client, r.settings.NodeTimeout, r.sampleKeyInNamespace())
@@ -128,47 +135,44 @@ func (r *clientReview) probeCommand(client redis.UniversalClient) userclient.Pro
 	return single
 }
 
-const pipelineAdvice = "make the hook rewrite keys in pipelines too, and do not use WithoutHooks"
-
-// compareKeys returns an error if the hooks change the keys of single commands, but not the Locker's keys. advice applies
-// to a change that is not a prefix.
-func (r *clientReview) compareKeys(single userclient.Probe, lockerKey, advice string) error {
-	if single.Key == userclient.SampleKey {
+// compareKeys returns an error if the hooks change the application's keys in a way that the Locker's keys lack. Its
+// arguments are what the sample key becomes for each. An empty key shows nothing about the hooks.
+func (r *clientReview) compareKeys(hookedKey, lockerKey string) error {
+	if hookedKey == userclient.SampleKey || hookedKey == "" || lockerKey == "" {
 		return nil
 	}
 	keys := &r.settings.Keys
-	prefix, isPrefixed := strings.CutSuffix(single.Key, userclient.SampleKey)
-	if single.Key == lockerKey {
+	prefix, isPrefixed := strings.CutSuffix(hookedKey, userclient.SampleKey)
+	if hookedKey == lockerKey {
 		if isPrefixed {
 			keys.HookPrefix = prefix
 		}
 		return nil
 	}
-	if isPrefixed {
-		if strings.HasPrefix(string(keys.Namespace), prefix) {
-			return nil
-		}
-		advice = fmt.Sprintf("use WithNamespace(%q), after stopping any Lockers that run without the prefix", prefix+string(keys.Namespace))
-		if strings.HasPrefix(keys.Prefix, prefix) {
-			advice += fmt.Sprintf(", and remove %q from WithKeyPrefix", prefix)
-		}
+	// The namespace comes after the prefix of any hook that the Locker does run.
+	missing, canFollow := strings.CutPrefix(prefix, strings.TrimSuffix(lockerKey, userclient.SampleKey))
+	fitsNamespace := isPrefixed && canFollow && !(r.hasVoters && strings.Contains(missing, "{"))
+	if fitsNamespace && strings.HasPrefix(string(keys.Namespace), missing) {
+		return nil
 	}
-	consequence := "so the Locker's locks are not mutually exclusive with locks acquired by clients that use the hook"
-	if r.hasVoters {
-		consequence = "so the Locker's locks are not isolated from other applications' locks"
+	advice := "pass a client without that hook, and change your lock names in the same way if other clients apply the hook to their locks"
+	if fitsNamespace {
+		advice = r.namespaceAdvice(missing)
 	}
-	return fmt.Errorf("a hook rewrites the key %q to %q, but not for this Locker, %s: %s",
-		userclient.SampleKey, single.Key, consequence, advice)
+	return fmt.Errorf("a hook rewrites the key %q to %q, but not for this Locker, "+
+		"so a client that applies the hook could hold the same lock: %s", userclient.SampleKey, hookedKey, advice)
 }
 
-// reportMismatch returns the result of compareKeys with WithoutHooks, and otherwise turns it into a warning. Identically
-// configured Lockers still exclude each other, so an application that has no other locks must keep working.
-func (r *clientReview) reportMismatch(mismatch error) error {
-	if r.settings.SkipsHooks {
-		return mismatch
+// namespaceAdvice guards against two more ways to get two holders: a Locker that runs the hook would have the prefix twice,
+// and a rolling deployment would mix old and new keys.
+func (r *clientReview) namespaceAdvice(prefix string) string {
+	keys := r.settings.Keys
+	advice := fmt.Sprintf("use WithNamespace(%q) only for the Lockers that skip the hook, after stopping any that run without the prefix",
+		prefix+string(keys.Namespace))
+	if strings.HasPrefix(keys.Prefix, prefix) {
+		advice += fmt.Sprintf(", and remove %q from WithKeyPrefix", prefix)
 	}
-	r.warn(mismatch)
-	return nil
+	return advice + "; if no client applies the hook to its locks, you can instead pass a client without that hook"
 }
 
 // warn records a problem, unless it is nil or another client has had the same problem.

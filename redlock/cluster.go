@@ -47,7 +47,7 @@ type ClusterOptions struct {
 // The Locker opens its own connections using the addresses, TLS configuration, credentials, Dialer, OnConnect,
 // NewClient and ClusterSlots from the client's options. It neither uses nor closes the client itself, so hooks added to
 // the client or through OnNewNode do not run. Hooks added in the NewClient option do run, so add any DialHook there.
-// NewCluster logs a warning if the client's hooks add a key prefix that is missing from [WithNamespace].
+// NewCluster returns [ErrConfig] if the client's hooks add a key prefix that is missing from [WithNamespace].
 //
 // Voters store locks under their own keys, so there is no mutual exclusion with redsync, redislock, or a Locker created
 // by passing the same client to [New]. Read the [migration guide] before migrating a running application.
@@ -103,7 +103,7 @@ func newWithVoters(client *redis.ClusterClient, clusterOptions ClusterOptions, s
 		return nil, err
 	}
 	review := clientReview{settings: &s, hasVoters: true}
-	if err := review.checkVoters(client); err != nil {
+	if err := review.checkBypassed(client); err != nil {
 		return nil, errs.Config([]error{err})
 	}
 	servers := cluster.FromOptions(client.Options(), s.NodeTimeout, s.SkipsHooks)

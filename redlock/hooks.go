@@ -20,9 +20,8 @@ import (
 //
 // To detect key prefixes, the constructor passes one sample command through each client's hooks. The command appears in
 // traces but is not sent to a server. If the hooks add a prefix, include it at the start of [WithNamespace] so that
-// lock keys remain the same; otherwise the constructor returns [ErrConfig], or logs a warning if the Locker would skip
-// those hooks even without this option. The constructor also returns ErrConfig if it cannot bypass the client, which is
-// the case for a wrapped client and for a ClusterClient or Ring used as a single node.
+// lock keys remain the same; otherwise the constructor returns [ErrConfig]. It also returns ErrConfig if it cannot
+// bypass the client, which is the case for a wrapped client and for a ClusterClient or Ring used as a single node.
 func WithoutHooks() Option {
 	return func(c *config) { c.SkipsHooks = true }
 }

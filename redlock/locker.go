@@ -65,6 +65,8 @@ var errNoClients = errors.New("no nodes: pass at least one client (typically thr
 //   - [ErrConfig] if a client is a Ring or MultiDBClient and WithBestEffort is not set. These clients automatically
 //     reroute keys to other servers.
 //   - [ErrConfig] if a hook that the Locker would run panics on a sample command. The command is not sent to a server.
+//   - [ErrConfig] if a hook rewrites the keys of single commands but not of pipelines, unless [WithNamespace] supplies
+//     the missing prefix.
 //   - [ErrConfig] if other clients of a node are configured with a different number of nodes.
 //   - [ErrConfig] if too few nodes are eligible to vote to form a quorum. Replicas, for example, cannot vote.
 //

@@ -30,8 +30,8 @@ import (
 //
 // redis.NewUniversalClient returns a failover cluster client when MasterName is combined with RouteByLatency,
 // RouteRandomly or IsClusterMode. For this type of client, the Locker opens its own connections and does not run the
-// client's hooks. If the hooks add a key prefix, pass the prefix to [WithNamespace]. Otherwise NewUniversal logs a
-// warning. With WithBestEffort, requests are sent through the client, and the restrictions of best-effort mode on a
+// client's hooks. If the hooks add a key prefix, pass the prefix to [WithNamespace]. Otherwise NewUniversal returns
+// [ErrConfig]. With WithBestEffort, requests are sent through the client, and the restrictions of best-effort mode on a
 // cluster apply: List is not supported, and all names in a multi-lock must share a hash tag ({tag}).
 //
 // NewUniversal returns the same errors as New and NewCluster.
@@ -63,7 +63,7 @@ func newBehindSentinel(client *redis.ClusterClient, s settings.Locker, faults []
 		return nil, err
 	}
 	review := clientReview{settings: &s}
-	if err := review.checkBehindSentinel(client); err != nil {
+	if err := review.checkBypassed(client); err != nil {
 		return nil, errs.Config([]error{err})
 	}
 	l, err := newLockerWithOwnClients(s, 1, func(_ int, options node.Options) (*node.Redis, io.Closer) {

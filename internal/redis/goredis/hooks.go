@@ -10,7 +10,8 @@ import (
 // that changes keys would otherwise begin to do so at any new connection, while locks are held under the old keys.
 type programHooks struct {
 	list []redis.Hook
-	// areUnreadable says that this version of go-redis does not show them. Only those for pipelines run then.
+	// areUnreadable says that this version of go-redis does not show them. Only those for pipelines run then. The
+	// constructors of a Locker refuse such a client, but node.New cannot return an error.
 	areUnreadable bool
 }
 

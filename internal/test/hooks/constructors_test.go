@@ -63,21 +63,24 @@ func clusterWithServerHook(h hook) redis.UniversalClient {
 	return redis.NewClusterClient(options)
 }
 
-// A constructor warns or fails if a hook would rewrite keys inconsistently or panic. Each case is named after its
+func clusterWithBothHooks(h hook) redis.UniversalClient { return withHook(clusterWithServerHook(h), h) }
+
+// A constructor fails if a hook would rewrite keys inconsistently or panic in the Locker. Each case is named after its
 // client, hook and option. "routed" is a Sentinel client that routes by latency. "voters" and "whole cluster" have the
 // hook on a ClusterClient, and "servers" on its per-server clients. A "single" hook ignores pipelines.
 func TestConstructorsCheckHooks(t *testing.T) {
 	const (
-		namespaceAdvice = "use WithNamespace("
+		namespaceAdvice = `use WithNamespace("prod:")`
 		skipAdvice      = "(no tenant): use WithoutHooks"
 		clientAdvice    = "pass a client without that hook"
 		skippedHook     = "the Locker does not apply that hook to its keys"
-		sharedLocks     = "from other applications' locks: use WithNamespace("
+		renameAdvice    = "pass a client without that hook, and change your lock names"
 	)
 	needTenant := func(redis.Cmder) { panic("no tenant") }
 	var (
 		prefixes       = keyAffixHook("prod:", "")
 		prefixesSingle = hook{single: prefixes.single}
+		harmless       = hook{single: func(redis.Cmder) {}, pipelined: func(redis.Cmder) {}}
 		panics         = hook{single: needTenant, pipelined: needTenant}
 		panicsSingle   = hook{single: needTenant}
 		panicsOnKeys   = hook{single: keyRewritingHook(func(string) string { panic("no tenant") }).single}
@@ -93,31 +96,36 @@ func TestConstructorsCheckHooks(t *testing.T) {
 		// If both are empty, the constructor must succeed without a warning about hooks.
 		wantWarning, wantError string
 	}{
-		"routed, harmless hook":        {client: routedClient},
-		"routed, prefix":               {client: routedClient, hook: prefixes, wantWarning: namespaceAdvice},
-		"routed, prefix, wrapped":      {client: wrappedRoutedClient, hook: prefixes, wantWarning: namespaceAdvice},
-		"routed, prefix, WithoutHooks": {client: routedClient, hook: prefixes, option: withoutHooks, wantWarning: namespaceAdvice},
+		"routed, harmless hook":        {client: routedClient, hook: harmless},
+		"routed, prefix":               {client: routedClient, hook: prefixes, wantError: namespaceAdvice},
+		"routed, prefix, wrapped":      {client: wrappedRoutedClient, hook: prefixes, wantError: namespaceAdvice},
+		"routed, prefix, WithoutHooks": {client: routedClient, hook: prefixes, option: withoutHooks, wantError: namespaceAdvice},
 		"routed, prefix, namespace":    {client: routedClient, hook: prefixes, option: namespace},
 		"routed, prefix, best effort":  {client: routedClient, hook: prefixes, option: bestEffort},
-		"routed, prefix, key prefix":   {client: routedClient, hook: prefixes, option: keyPrefix, wantWarning: "from WithKeyPrefix"},
-		"routed, suffix":               {client: routedClient, hook: keyAffixHook("", ":prod"), wantWarning: "NewFailoverClient"},
+		"routed, prefix, key prefix":   {client: routedClient, hook: prefixes, option: keyPrefix, wantError: "from WithKeyPrefix"},
+		"routed, suffix":               {client: routedClient, hook: keyAffixHook("", ":prod"), wantError: renameAdvice},
 		"routed, panic":                {client: routedClient, hook: panics, wantWarning: skippedHook},
 		"routed, panic, best effort":   {client: routedClient, hook: panics, option: bestEffort, wantError: clientAdvice},
 
-		"voters, prefix":               {client: clusterClient, hook: prefixes, wantWarning: sharedLocks},
-		"voters, prefix, WithoutHooks": {client: clusterClient, hook: prefixes, option: withoutHooks, wantWarning: namespaceAdvice},
+		"voters, prefix":               {client: clusterClient, hook: prefixes, wantError: namespaceAdvice},
+		"voters, prefix, WithoutHooks": {client: clusterClient, hook: prefixes, option: withoutHooks, wantError: namespaceAdvice},
 		"voters, prefix, namespace":    {client: clusterClient, hook: prefixes, option: namespace},
+		"voters, harmless hook":        {client: clusterClient, hook: harmless},
+		"voters, hash tag":             {client: clusterClient, hook: keyAffixHook("{prod}:", ""), wantError: renameAdvice},
+		"voters, suffix":               {client: clusterClient, hook: keyAffixHook("", ":prod"), wantError: renameAdvice},
+		"voters and servers, prefix":   {client: clusterWithBothHooks, hook: prefixes},
 		"voters, panic":                {client: clusterClient, hook: panics, wantWarning: skippedHook},
 
 		"servers, prefix":               {client: clusterWithServerHook, hook: prefixes},
 		"servers, prefix, WithoutHooks": {client: clusterWithServerHook, hook: prefixes, option: withoutHooks, wantError: namespaceAdvice},
+		"servers, single prefix":        {client: clusterWithServerHook, hook: prefixesSingle, wantError: namespaceAdvice},
 		"servers, panic on keys":        {client: clusterWithServerHook, hook: panicsOnKeys, wantWarning: skippedHook},
 		"servers, single panic":         {client: clusterWithServerHook, hook: panicsSingle, wantError: skipAdvice},
 		"servers, panic, WithoutHooks":  {client: clusterWithServerHook, hook: panics, option: withoutHooks},
 
-		"whole cluster, single prefix": {client: clusterClient, hook: prefixesSingle, option: bestEffort, wantWarning: namespaceAdvice},
+		"whole cluster, single prefix": {client: clusterClient, hook: prefixesSingle, option: bestEffort, wantError: namespaceAdvice},
 		"whole cluster, panic":         {client: clusterClient, hook: panics, option: bestEffort, wantError: clientAdvice},
-		"ring, single prefix":          {client: ringClient, hook: prefixesSingle, option: bestEffort, wantWarning: namespaceAdvice},
+		"ring, single prefix":          {client: ringClient, hook: prefixesSingle, option: bestEffort, wantError: namespaceAdvice},
 		"ring, panic":                  {client: ringClient, hook: panics, option: bestEffort, wantError: clientAdvice},
 
 		"plain, panic":               {client: plainClient, hook: panics, wantError: skipAdvice},

@@ -2,7 +2,9 @@ package hooks
 
 import (
 	"context"
+	"errors"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -10,6 +12,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/test/require"
+	"github.com/quorumlock/redlock/internal/test/sentineltest"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
@@ -155,17 +158,79 @@ func TestWithoutHooksDoesNotSilentlyDropAPrefix(t *testing.T) {
 	})
 }
 
-// The hook prefixes the keys of single commands, but not of the pipelines that a Locker sends. The log must suggest
-// WithNamespace once, unless that option is already set.
-func TestPrefixThatPipelinesLackIsReported(t *testing.T) {
+// The hook prefixes the keys of single commands, as redsync sends them, but not of the pipelines that a Locker sends.
+func TestPrefixThatPipelinesLackIsRefused(t *testing.T) {
+	singleOnly := hook{single: keyAffixHook("prod:", "").single}
+	for name, hooks := range map[string][]hook{"alone": {singleOnly}, "before another prefix": {singleOnly, keyAffixHook("eu:", "")}} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				clients := newClients(t, redlocktest.New(t, 1, redlocktest.Piped()), hooks...)
+				assertNewFails(t, `WithNamespace("prod:")`, clients)
+				locker := newLocker(t, clients, redlock.WithNamespace("prod:"))
+				lock, err := locker.Lock(t.Context(), "order", redlock.Wait(time.Minute))
+				require.NoError(t, err)
+				value := clients[0].Eval(t.Context(), "return redis.call('get', KEYS[1])", []string{"order"}).Val()
+				require.Equal(t, "the value that the application sees", value, any(lock.Value()))
+			})
+		})
+	}
+}
+
+// No namespace can put a prefix before that of a hook which the Locker runs.
+func TestPrefixThatPipelinesLackCannotPrecedeAnother(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var log logBuffer
-		clients := newClients(t, newFleet(t), hook{single: keyAffixHook("prod:", "").single})
-		newLocker(t, clients, log.option(), redlock.WithNamespace("prod:"))
-		log.assertCount(t, 0, "WithNamespace")
-		newLocker(t, clients, log.option())
-		log.assertCount(t, 1, "WithNamespace")
+		clients := newClients(t, newFleet(t), keyAffixHook("eu:", ""), hook{single: keyAffixHook("prod:", "").single})
+		assertNewFails(t, "pass a client without that hook, and", clients, redlock.WithNamespace("prod:eu:"))
 	})
+}
+
+// rejectsFirstPipeline is a hook like a circuit breaker that is open for a moment.
+type rejectsFirstPipeline struct {
+	hook
+	hasRejected *atomic.Bool
+}
+
+func (h rejectsFirstPipeline) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return func(ctx context.Context, cmds []redis.Cmder) error {
+		if !h.hasRejected.Swap(true) {
+			return errors.New("the circuit is open")
+		}
+		return next(ctx, cmds)
+	}
+}
+
+func TestRejectedSamplePipelineIsNotTakenForAMissingPrefix(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fleet := newFleet(t)
+		clients := newClients(t, fleet, keyAffixHook(prefix, ""))
+		clients[0].AddHook(rejectsFirstPipeline{hasRejected: new(atomic.Bool)})
+		plain := newLocker(t, newClients(t, fleet), redlock.WithNamespace(prefix))
+		requireWaiterAcquiresWithin(t, time.Millisecond, newLocker(t, clients), plain)
+	})
+}
+
+// Two services have the same hook, but only one routes its reads, so only its Locker skips the hook.
+func TestNamespaceReplacesASkippedHookBehindSentinel(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
+	t.Parallel()
+	group := sentineltest.NewGroup(t, sentineltest.Config{Replicas: 1, Settings: []string{"repl-diskless-sync-delay 0"}})
+	plain := withHook(redis.NewFailoverClient(group.FailoverOptions()), keyAffixHook(prefix, ""))
+	t.Cleanup(func() { _ = plain.Close() })
+	routed := withHook(redis.NewFailoverClusterClient(group.FailoverOptions()), keyAffixHook(prefix, ""))
+	t.Cleanup(func() { _ = routed.Close() })
+
+	_, err := redlock.NewUniversal(routed)
+	require.ErrorContains(t, err, `WithNamespace("[prod]:")`)
+	advised, err := redlock.NewUniversal(routed, redlock.WithNamespace(prefix))
+	require.NoError(t, err)
+	defer advised.Close()
+	lock, err := advised.Lock(t.Context(), "order", redlock.Wait(time.Minute))
+	require.NoError(t, err)
+	hooked := newLocker(t, []redis.UniversalClient{plain})
+	if err := hooked.TryDo(t.Context(), "order", doNothing, redlock.WaitForNodes(time.Minute)); !errors.Is(err, redlock.ErrHeld) {
+		t.Errorf("got %v, want ErrHeld", err)
+	}
+	require.NoError(t, lock.Unlock(t.Context()))
 }
 
 func TestHookThatSkipsAlreadyPrefixedKeys(t *testing.T) {

@@ -2,6 +2,7 @@ package userclient
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -15,6 +16,10 @@ import (
 
 func failDial(context.Context, string, string) (net.Conn, error) { return nil, io.EOF }
 
+func checkFields(client redis.UniversalClient) error {
+	return errors.Join(CheckHookFields(client), CheckClosedField(client))
+}
+
 func TestFieldsOfEveryClientAreReadable(t *testing.T) {
 	addrs := []string{"127.0.0.1:1"}
 	failover := &redis.FailoverOptions{MasterName: "m", SentinelAddrs: addrs, Dialer: failDial}
@@ -27,7 +32,7 @@ func TestFieldsOfEveryClientAreReadable(t *testing.T) {
 		"ring":             redis.NewRing(new(redis.RingOptions)),
 	} {
 		t.Run(name, func(t *testing.T) {
-			if err := CheckFields(client); err != nil {
+			if err := checkFields(client); err != nil {
 				t.Error(err)
 			}
 			hooksBefore := len(Hooks(client))
@@ -69,13 +74,13 @@ func TestUnreadableFieldsAreReported(t *testing.T) {
 	if ClosedCheck(client)() {
 		t.Error("the client counts as closed")
 	}
-	err := CheckFields(client)
+	err := checkFields(client)
 	for _, text := range []string{"the hooks", "closed state", redis.Version()} {
 		if !strings.Contains(fmt.Sprint(err), text) {
 			t.Errorf("got %v, want it to mention %q", err, text)
 		}
 	}
-	if err := CheckFields(struct{ redis.UniversalClient }{}); err != nil {
+	if err := checkFields(struct{ redis.UniversalClient }{}); err != nil {
 		t.Errorf("an application's own client type: %v", err)
 	}
 }

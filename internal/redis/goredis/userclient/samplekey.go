@@ -14,7 +14,8 @@ const SampleKey = "sample-key"
 
 // Probe is the result of passing a sample command through a client's hooks. No server receives the command.
 type Probe struct {
-	// Key is what the hooks have made of SampleKey.
+	// Key is what the hooks have made of SampleKey. It is empty if a hook, such as an open circuit breaker, has stopped
+	// the command.
 	Key string
 	// Panic is non-nil if a hook has panicked.
 	Panic error
@@ -36,7 +37,7 @@ func PanicOnDiscovery(client redis.UniversalClient, timeout time.Duration) error
 }
 
 func probeSingle(client redis.UniversalClient, timeout time.Duration, sample redis.Cmder) Probe {
-	key := SampleKey
+	var key string
 	run := func(_ context.Context, cmd redis.Cmder) error {
 		key = keyOfScript(cmd, key)
 		return nil
@@ -65,8 +66,9 @@ func PanicOnPipelinedKey(client redis.UniversalClient, timeout time.Duration, ke
 	return probePipelined(client, timeout, key).Panic
 }
 
-func probePipelined(client redis.UniversalClient, timeout time.Duration, key string) Probe {
-	sample := newScript(key)
+func probePipelined(client redis.UniversalClient, timeout time.Duration, sampleKey string) Probe {
+	sample := newScript(sampleKey)
+	var key string
 	run := func(_ context.Context, cmds []redis.Cmder) error {
 		for _, cmd := range cmds {
 			key = keyOfScript(cmd, key)

@@ -2,13 +2,12 @@
 // it follows Sentinel, whether it is closed, and which client a wrapper contains.
 //
 // No other package accesses unexported fields of go-redis. If a later version changes such a field, the functions here
-// fall back to a default, and [CheckFields] reports the consequences.
+// fall back to a default, and [CheckHookFields] and [CheckClosedField] report the consequences.
 package userclient
 
 import (
 	"fmt"
 	"reflect"
-	"strings"
 
 	"github.com/redis/go-redis/v9"
 )
@@ -17,28 +16,27 @@ import (
 // client, and switches the rules for Sentinel on.
 const FailoverAddr = "FailoverClient"
 
-// CheckFields returns an error if this package cannot access an unexported field that it needs. client must be a non-nil
-// result of [Unwrap].
-func CheckFields(client redis.UniversalClient) error {
-	var unreadable []string
-	switch TypeName(client) {
-	case "":
-		return nil
-	case autoPipeliner:
-		unreadable = append(unreadable, "the underlying client (its hooks and topology are not checked)")
-	default:
-		if !CanReadHooks(client) {
-			unreadable = append(unreadable, "the hooks (a DialHook or key prefix may be skipped, so a lock can have two holders)")
-		}
-		if findClosedCheck(client) == nil {
-			unreadable = append(unreadable, "the closed state (closing the client does not stop the Locker)")
-		}
-	}
-	if len(unreadable) == 0 {
+// CheckHookFields returns an error if the client's hooks are unreadable. client must be a non-nil result of [Unwrap].
+func CheckHookFields(client redis.UniversalClient) error {
+	// An AutoPipeliner is the result of Unwrap only if its client, which has the hooks, is unreadable.
+	name := TypeName(client)
+	if name == "" || (name != autoPipeliner && CanReadHooks(client)) {
 		return nil
 	}
-	return fmt.Errorf("failed to inspect a %T from go-redis %s: cannot read %s: upgrade redlock, or downgrade go-redis",
-		client, redis.Version(), strings.Join(unreadable, " or "))
+	return unreadableError(client, "the hooks (a DialHook or key prefix may be skipped, so a lock could have two holders)")
+}
+
+// CheckClosedField returns an error if [ClosedCheck] cannot tell when the client is closed.
+func CheckClosedField(client redis.UniversalClient) error {
+	if findClosedCheck(client) != nil {
+		return nil
+	}
+	return unreadableError(client, "the closed state (closing the client does not stop the Locker)")
+}
+
+func unreadableError(client redis.UniversalClient, what string) error {
+	return fmt.Errorf("failed to inspect a %T from go-redis %s: cannot read %s: upgrade redlock, downgrade go-redis, or use redlock.Open",
+		client, redis.Version(), what)
 }
 
 // fieldOf returns a field of the struct to which value leads, or the zero Value if there is none.
