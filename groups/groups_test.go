@@ -303,7 +303,7 @@ func TestShutdownNamesTheLocksOfAllGroups(t *testing.T) {
 			name := lockNameInGroup(g, group)
 			lock, err := g.For(name).Lock(t.Context(), name, redlock.Lease(time.Hour))
 			require.NoError(t, err)
-			defer lock.Unlock(t.Context())
+			context.AfterFunc(lock.Context(), func() { _ = lock.Unlock(t.Context()) })
 			names = append(names, name)
 		}
 		for _, n := range slices.Concat(fleets[0].Nodes(), fleets[1].Nodes()) {

@@ -44,25 +44,15 @@ func newLocker(t *testing.T, fleet *redlocktest.Fleet) *redlock.Locker {
 // candidate takes part in the election with its own Locker, and records the callbacks that it receives.
 type candidate struct {
 	locker     *redlock.Locker
-	cancel     context.CancelFunc // cancels the context passed to Run
+	cancel     context.CancelFunc // cancels the context passed to RunGracefully
 	terms      chan *leader.Term  // receives the term of each OnStartedLeading call
 	stoppedAt  chan time.Time     // receives the time of each OnStoppedLeading call
 	newLeaders chan string        // receives the identity of each OnNewLeader call
-	result     chan error         // receives the result of Run
+	result     chan error         // receives the result of RunGracefully
 }
 
-// startCandidate calls Election.Run in a goroutine. OnStartedLeading records the term and then calls work.
+// startCandidate calls RunGracefully in a goroutine. OnStartedLeading records the term and then calls work.
 func startCandidate(t *testing.T, fleet *redlocktest.Fleet, identity string, work func(ctx context.Context)) *candidate {
-	return startCandidateWith(t, fleet, (*leader.Election).Run, identity, work)
-}
-
-// runMethod is Election.Run or Election.RunGracefully.
-type runMethod func(*leader.Election, context.Context, leader.Callbacks) error
-
-// startCandidateWith is like startCandidate, but campaigns with the given method.
-func startCandidateWith(
-	t *testing.T, fleet *redlocktest.Fleet, run runMethod, identity string, work func(ctx context.Context),
-) *candidate {
 	ctx, cancel := context.WithCancel(t.Context())
 	c := &candidate{
 		locker:     newLocker(t, fleet),
@@ -73,7 +63,7 @@ func startCandidateWith(
 		result:     make(chan error, 1),
 	}
 	go func() {
-		c.result <- run(leader.New(c.locker, lockName, identity), ctx, leader.Callbacks{
+		c.result <- leader.New(c.locker, lockName, identity).RunGracefully(ctx, leader.Callbacks{
 			OnStartedLeading: func(ctx context.Context, term *leader.Term) {
 				c.terms <- term
 				work(ctx)
@@ -94,7 +84,7 @@ func (c *candidate) requireNotElectedForTwoTTLs(t *testing.T) {
 	require.Equal(t, "new terms", len(c.terms), 0)
 }
 
-// cancelAndWait cancels the context passed to Run, and returns Run's result.
+// cancelAndWait cancels the context passed to Run, and returns RunGracefully's result.
 func (c *candidate) cancelAndWait() error {
 	c.cancel()
 	return <-c.result

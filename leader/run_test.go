@@ -15,7 +15,7 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// After ctx is cancelled, Run waits for OnStartedLeading, and the next candidate is elected as soon as it returns.
+// After ctx is cancelled, RunGracefully waits for OnStartedLeading, and the next candidate is elected as soon as it returns.
 // OnNewLeader reports the leader to every candidate, and to the leader itself without waiting for the next poll.
 func TestShutdown(t *testing.T) {
 	runWithFakeClock(t, func(t *testing.T, fleet *redlocktest.Fleet) {
@@ -68,25 +68,56 @@ func TestLoss(t *testing.T) {
 	})
 }
 
-// If OnStartedLeading ignores the cancellation, Run resigns at the lock's current deadline and returns ErrStillWorking.
-func TestStillWorking(t *testing.T) {
+// A service may be started in one callback and stopped in the other. However the shutdown begins, the next leader is
+// elected only after both have returned.
+func TestLeaderResignsAfterBothCallbacks(t *testing.T) {
+	const workTime, stopTime = 700 * time.Millisecond, 900 * time.Millisecond
+	for name, closesLocker := range map[string]bool{"cancelled": false, "closed": true} {
+		t.Run(name, func(t *testing.T) {
+			runWithFakeClock(t, func(t *testing.T, fleet *redlocktest.Fleet) {
+				locker := newLocker(t, fleet)
+				ctx, cancel := context.WithCancel(t.Context())
+				defer cancel()
+				go leader.New(locker, lockName, "one").RunGracefully(ctx, leader.Callbacks{
+					OnStartedLeading: func(ctx context.Context, _ *leader.Term) {
+						<-ctx.Done()
+						time.Sleep(workTime)
+					},
+					OnStoppedLeading: func() { time.Sleep(stopTime) },
+				})
+				time.Sleep(time.Second)
+				two := startCandidate(t, fleet, "two", workUntilCancelled)
+				two.requireNotElectedForTwoTTLs(t)
+
+				start := time.Now()
+				if closesLocker {
+					require.NoError(t, locker.Close())
+				}
+				cancel()
+				<-two.terms
+				require.Equal(t, "time until the handoff", time.Since(start), workTime+stopTime)
+				require.NoError(t, two.cancelAndWait())
+			})
+		})
+	}
+}
+
+// The keys of a lost term stay until it is resigned, and Close would wait for that.
+func TestLostTermIsResigned(t *testing.T) {
 	runWithFakeClock(t, func(t *testing.T, fleet *redlocktest.Fleet) {
-		one := startCandidate(t, fleet, "one", func(context.Context) { <-t.Context().Done() })
-		term := <-one.terms
-		two := startCandidate(t, fleet, "two", workUntilCancelled)
-		two.requireNotElectedForTwoTTLs(t)
-		until := term.Until()
-		one.cancel()
-		<-two.terms
-		require.Equal(t, "time from Until to the handoff", time.Since(until), 0)
-		require.ErrorIs(t, <-one.result, leader.ErrStillWorking)
-		require.Equal(t, "calls of OnStoppedLeading", len(one.stoppedAt), 1)
-		require.NoError(t, two.cancelAndWait())
+		one := startCandidate(t, fleet, "one", workUntilCancelled)
+		<-one.terms
+		require.NoError(t, newLocker(t, fleet).ForceUnlock(t.Context(), lockName))
+		<-one.terms
+		require.NoError(t, one.cancelAndWait())
+		start := time.Now()
+		require.NoError(t, one.locker.Close())
+		require.Equal(t, "duration of Close", time.Since(start), 0)
 	})
 }
 
 // Returning from OnStartedLeading does not end the term. Resign does, and moves the candidate to the back of the queue.
-// Run returns errors that waiting cannot resolve: a closed Locker, an empty lock name or an oversized identity.
+// RunGracefully returns errors that waiting cannot resolve: a closed Locker, an empty lock name or an oversized identity.
 func TestResign(t *testing.T) {
 	runWithFakeClock(t, func(t *testing.T, fleet *redlocktest.Fleet) {
 		one := startCandidate(t, fleet, "one", func(context.Context) {})
@@ -104,13 +135,13 @@ func TestResign(t *testing.T) {
 		require.NoError(t, one.locker.Close())
 		require.ErrorIs(t, <-one.result, redlock.ErrClosed)
 		require.Equal(t, "calls of OnStoppedLeading", len(one.stoppedAt), 2)
-		require.ErrorIs(t, leader.New(two.locker, "", "one").Run(t.Context(), leader.Callbacks{}), redlock.ErrConfig)
+		require.ErrorIs(t, leader.New(two.locker, "", "one").RunGracefully(t.Context(), leader.Callbacks{}), redlock.ErrConfig)
 		oversizedIdentity := strings.Repeat("x", 2000)
-		require.ErrorIs(t, leader.New(two.locker, lockName, oversizedIdentity).Run(t.Context(), leader.Callbacks{}), redlock.ErrConfig)
+		require.ErrorIs(t, leader.New(two.locker, lockName, oversizedIdentity).RunGracefully(t.Context(), leader.Callbacks{}), redlock.ErrConfig)
 	})
 }
 
-// Cancelling the context of Run synchronously cancels the context of OnStartedLeading.
+// Cancelling the context of RunGracefully synchronously cancels the context of OnStartedLeading.
 func TestCancellingRunCancelsWork(t *testing.T) {
 	runWithFakeClock(t, func(t *testing.T, fleet *redlocktest.Fleet) {
 		ctx, cancel := context.WithCancel(t.Context())
@@ -120,7 +151,7 @@ func TestCancellingRunCancelsWork(t *testing.T) {
 			cancel()
 			workErr = ctx.Err()
 		}
-		require.NoError(t, leader.New(newLocker(t, fleet), lockName, "one").Run(ctx, leader.Callbacks{OnStartedLeading: work}))
+		require.NoError(t, leader.New(newLocker(t, fleet), lockName, "one").RunGracefully(ctx, leader.Callbacks{OnStartedLeading: work}))
 		require.ErrorIs(t, workErr, context.Canceled)
 	})
 }
@@ -163,7 +194,7 @@ func TestObserve(t *testing.T) {
 		requireReported("")
 		term, err = leader.New(locker, lockName, "two").Campaign(ctx)
 		require.NoError(t, err)
-		defer term.Resign(ctx) // An unreferenced term would no longer be renewed.
+		defer term.Resign(ctx)
 		requireReported("two")
 		// An unchanged leader is not reported again. The sleep ends between two polls.
 		time.Sleep(ttl + 300*time.Millisecond)
@@ -186,17 +217,17 @@ func TestObserve(t *testing.T) {
 	})
 }
 
-// Run waits for its OnNewLeader goroutine. When Run fails, here because the identity is too long, ctx is still active,
-// so Run would hang unless it stopped that goroutine itself.
+// Run waits for its OnNewLeader goroutine. When RunGracefully fails, here because the identity is too long, ctx is still active,
+// so RunGracefully would hang unless it stopped that goroutine itself.
 func TestFailedRunStopsItsObserver(t *testing.T) {
 	runWithFakeClock(t, func(t *testing.T, fleet *redlocktest.Fleet) {
 		election := leader.New(newLocker(t, fleet), lockName, strings.Repeat("x", 2000))
-		require.ErrorIs(t, election.Run(t.Context(), leader.Callbacks{OnNewLeader: func(string) {}}), redlock.ErrConfig)
+		require.ErrorIs(t, election.RunGracefully(t.Context(), leader.Callbacks{OnNewLeader: func(string) {}}), redlock.ErrConfig)
 	})
 }
 
 // After ctx is cancelled, OnStartedLeading has one second from the end of the term to return. Here the term ends
-// because the Locker is closed, and the callback returns 1 ns before or after that limit.
+// because Close stops waiting for it, and the callback returns 1 ns before or after that limit.
 func TestGracePeriodAfterTermEnds(t *testing.T) {
 	for overtime, result := range map[time.Duration]error{time.Second - 1: nil, time.Second + 1: leader.ErrStillWorking} {
 		runWithFakeClock(t, func(t *testing.T, fleet *redlocktest.Fleet) {
@@ -205,8 +236,8 @@ func TestGracePeriodAfterTermEnds(t *testing.T) {
 			<-one.terms
 			one.cancel()
 			time.Sleep(time.Millisecond)
+			require.ErrorIs(t, one.locker.Close(), redlock.ErrUnreleased)
 			closed := time.Now()
-			require.NoError(t, one.locker.Close())
 			require.Equal(t, "time from Close to OnStoppedLeading", (<-one.stoppedAt).Sub(closed), 0)
 			time.Sleep(overtime)
 			close(finish)
@@ -224,7 +255,7 @@ func TestNoCallOfOnNewLeaderOutlivesRun(t *testing.T) {
 			cancel()
 			time.Sleep(ttl)
 		}
-		require.NoError(t, leader.New(newLocker(t, fleet), lockName, "one").Run(ctx, leader.Callbacks{OnNewLeader: onNewLeader}))
+		require.NoError(t, leader.New(newLocker(t, fleet), lockName, "one").RunGracefully(ctx, leader.Callbacks{OnNewLeader: onNewLeader}))
 		require.Equal(t, "Run waited for OnNewLeader", time.Since(start) >= ttl, true)
 	})
 }
@@ -232,7 +263,7 @@ func TestNoCallOfOnNewLeaderOutlivesRun(t *testing.T) {
 func TestRunGracefullyKeepsLockWhileDraining(t *testing.T) {
 	runWithFakeClock(t, func(t *testing.T, fleet *redlocktest.Fleet) {
 		const drainTime = 5 * ttl
-		active := startCandidateWith(t, fleet, (*leader.Election).RunGracefully, "active", func(ctx context.Context) {
+		active := startCandidate(t, fleet, "active", func(ctx context.Context) {
 			<-ctx.Done()
 			time.Sleep(drainTime)
 		})
@@ -253,7 +284,7 @@ func TestRunGracefullyKeepsLockWhileDraining(t *testing.T) {
 func TestRunGracefullyReportsLossWhileDraining(t *testing.T) {
 	runWithFakeClock(t, func(t *testing.T, fleet *redlocktest.Fleet) {
 		stuck := func(context.Context) { <-t.Context().Done() }
-		active := startCandidateWith(t, fleet, (*leader.Election).RunGracefully, "active", stuck)
+		active := startCandidate(t, fleet, "active", stuck)
 		term := <-active.terms
 		active.cancel()
 		time.Sleep(2 * ttl)
@@ -292,7 +323,7 @@ func TestStandbyDoesNotLogTheLeader(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 35*time.Second)
 		defer cancel()
 		go caller.Lock(ctx, lockName)
-		require.NoError(t, leader.New(standby, lockName, "two").Run(ctx, leader.Callbacks{}))
+		require.NoError(t, leader.New(standby, lockName, "two").RunGracefully(ctx, leader.Callbacks{}))
 		require.NoError(t, errors.Join(standby.Close(), caller.Close()))
 		require.Equal(t, "log of the standby", standbyLog.String(), "")
 		require.Equal(t, "records about the leader", strings.Count(callerLog.String(), "holder=one"), 1)

@@ -5,6 +5,7 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/quorumlock/redlock/internal/test/require"
@@ -102,8 +103,8 @@ func TestClose(t *testing.T) {
 		t.assertTrue(time.Since(start) == time.Second, "the waiter did not return at Close")
 		<-lock.Context().Done()
 		t.requireErrorIsOnly(context.Cause(lock.Context()), redlock.ErrClosed)
-		t.requireErrorIsOnly(lock.Err(), redlock.ErrReleased, redlock.ErrClosed)
-		t.requireErrorIsOnly(lock.Unlock(t.Context()), redlock.ErrReleased, redlock.ErrClosed)
+		t.requireErrorIsOnly(lock.Err(), redlock.ErrClosed)
+		t.mustUnlock(lock)
 		t.requireErrorIsOnly(errOf(setOfXAndY(b).Lock(t.Context())), redlock.ErrClosed)
 	})
 }
@@ -145,28 +146,36 @@ func TestContext(t *testing.T) {
 	})
 }
 
-// A multi-lock that is garbage collected without Unlock reports LockForgotten for each member. This must not happen
-// while its context is referenced, or after Done has been called. The test uses real time, because garbage collector
-// cleanups run outside synctest bubbles.
-func TestGarbageCollectedMultiLock(tt *testing.T) {
-	t := &fixture{T: tt}
-	locker := t.newLocker(site{Fleet: redlocktest.New(t, 1)}, redlock.WithoutRestartGuard(), redlock.WithNodeTimeout(3*time.Second))
-	countForgottenAfterGC := func() int {
-		runtime.GC()
-		time.Sleep(5 * time.Millisecond)
-		return t.countEvents(redlock.LockForgotten, "")
-	}
-	ctx := t.mustLock(multilock.New(locker, lockNames(3)...)).Context()
-	t.mustLock(multilock.New(locker, "a", "b")).Context().Done()
-	for range 5 {
-		t.assertTrue(countForgottenAfterGC() == 0, "LockForgotten was reported for a lock in use")
-	}
-	require.NoError(t, ctx.Err()) // This is the last use of ctx, so its three locks can now be collected.
-	for deadline := time.Now().Add(30 * time.Second); countForgottenAfterGC() != 3; {
-		if time.Now().After(deadline) {
-			t.Fatalf("got %d LockForgotten events, want 3", countForgottenAfterGC())
+// A multi-lock is renewed even if the application no longer refers to it.
+func TestUnreferencedMultiLockIsRenewed(t *testing.T) {
+	runWithTwoSites(t, func(t *fixture, a, b site) {
+		t.mustLock(setOfXAndY(a, b))
+		for range 6 {
+			runtime.GC()
+			time.Sleep(5 * time.Second)
 		}
-	}
+		_, err := setOfXAndY(a, b).TryLock(t.Context())
+		require.ErrorIs(t, err, redlock.ErrHeld)
+		for _, s := range []site{a, b} {
+			require.NoError(t, s.locker.ForceUnlock(t.Context(), "lock:x"))
+			require.NoError(t, s.locker.ForceUnlock(t.Context(), "lock:y"))
+		}
+	})
+}
+
+// The members of a multi-lock on several Lockers have unrelated tokens.
+func TestMultiLockOnSeveralLockersHasNoToken(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		first, second := redlocktest.NewLocker(t), redlocktest.NewLocker(t)
+		separate, err := multilock.Join(multilock.On(first, "x"), multilock.On(second, "y")).TryLock(t.Context())
+		require.NoError(t, err)
+		require.Equal(t, "token on two Lockers", separate.Token(), 0)
+		require.Equal(t, "the members have tokens", separate.Locks()[1].Token() > 0, true)
+
+		together, err := multilock.Join(multilock.On(first, "a"), multilock.On(first, "b")).TryLock(t.Context())
+		require.NoError(t, err)
+		require.Equal(t, "token on one Locker", together.Token(), together.Locks()[1].Token())
+	})
 }
 
 // TryDo holds all members while fn runs, and afterwards for their MinHold. If a member is lost, Do's error names it.

@@ -183,12 +183,6 @@ func TestLeaseThatExpiresLeavesNothingLocked(t *testing.T) {
 		c.sleepUntil(sec)
 		c.healAndAssertClean()
 	})
-	embeddedNodes(3).subtest(t, "Close before its end", func(c *client) {
-		c = c.newDirectClient()
-		_ = c.mustTryLockAndSleep(redlock.Lease(time.Hour)).Value()
-		c.assertNoError(c.Close())
-		c.assertNoOwnKeys()
-	})
 }
 
 func TestMultiLockOfLeasesLeavesNamesThatWereExtendedElsewhere(t *testing.T) {

@@ -33,7 +33,6 @@ func TestWithMetaIsTheDefaultOfEveryCall(t *testing.T) {
 		for _, lock := range locks {
 			c.assertTrue(strings.HasSuffix(lock.Value(), ":pod-7"), "%s has the value %s", lock.Name(), lock.Value())
 		}
-		c.assertNoError(c.Close())
 	})
 }
 

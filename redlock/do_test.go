@@ -136,8 +136,8 @@ func TestDoLostIsNotCancelled(t *testing.T) {
 	})
 }
 
-// If the lock is lost or its Locker is closed while fn runs, fn's context is cancelled. Another client may hold the
-// lock by then, so Do reports that in addition to fn's error.
+// If the lock is lost or its Locker is closed while fn runs, fn's context is cancelled. The work may be
+// incomplete, so Do reports that in addition to fn's error.
 func TestDoLost(t *testing.T) {
 	for _, result := range [][]error{nil, {errCustom}} {
 		forDoAndTryDo(t, "lease expires", func(c *client, do doFunc) {
@@ -150,10 +150,11 @@ func TestDoLost(t *testing.T) {
 		})
 		forDoAndTryDo(t, "closed", func(c *client, do doFunc) {
 			c.assertErrorIs(do(background, func(ctx context.Context, _ *redlock.Lock) error {
-				c.assertNoError(c.Close())
+				go c.Close()
+				<-ctx.Done()
 				c.assertErrorIs(context.Cause(ctx), redlock.ErrClosed)
 				return errors.Join(result...)
-			}), append(result, redlock.ErrReleased, redlock.ErrClosed)...)
+			}), append(result, redlock.ErrClosed)...)
 		})
 	}
 	forDoAndTryDo(t, "keys overwritten", func(c *client, do doFunc) {

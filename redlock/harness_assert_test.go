@@ -101,21 +101,24 @@ func (f *fleet) mustLock(lock *redlock.Lock, err error) *redlock.Lock {
 	return lock
 }
 
-// keep keeps a lock reachable until the test ends. Unlike mustLock, it may be called from any goroutine.
+// keep adds a lock to f.acquired. Unlike mustLock, it may be called from any goroutine.
 func (f *fleet) keep(lock *redlock.Lock) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.acquired = append(f.acquired, lock)
 }
 
+// unlockWhenCancelled makes each acquired lock behave like a holder that stops as soon as Close asks it to.
+func (f *fleet) unlockWhenCancelled() {
+	for _, lock := range f.acquired {
+		context.AfterFunc(lock.Context(), func() { _ = lock.Unlock(background) })
+	}
+}
+
 // assertEndedWith checks that the lock is no longer held and its Context is cancelled, both with the given cause.
 func (f *fleet) assertEndedWith(lock *redlock.Lock, cause error) {
 	f.Helper()
-	if cause == redlock.ErrClosed {
-		f.assertErrorIs(lock.Err(), redlock.ErrReleased, redlock.ErrClosed)
-	} else {
-		f.assertTrue(lock.Err() == cause, "Err is %v, want %v itself", lock.Err(), cause) // Applications compare it with ==.
-	}
+	f.assertTrue(lock.Err() == cause, "Err is %v, want %v itself", lock.Err(), cause) // Applications compare it with ==.
 	f.assertErrorIs(lock.Context().Err(), context.Canceled)
 	f.assertErrorIs(context.Cause(lock.Context()), cause)
 }

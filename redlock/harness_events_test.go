@@ -45,10 +45,9 @@ var phaseAfter = map[redlock.EventKind]map[lockPhase]lockPhase{
 		phaseHeld:      phaseHeld,
 		phaseEnded:     phaseEnded,
 	},
-	redlock.LockForgotten: {phaseHeld: phaseHeld, phaseEnded: phaseEnded},
-	redlock.LockLost:      {phaseHeld: phaseEnded},
-	redlock.LockDetached:  {phaseHeld: phaseEnded},
-	redlock.ReleaseEnded:  {phaseHeld: phaseEnded},
+	redlock.LockLost:     {phaseHeld: phaseEnded},
+	redlock.LockDetached: {phaseHeld: phaseEnded},
+	redlock.ReleaseEnded: {phaseHeld: phaseEnded},
 }
 
 // kindsWithError lists the events whose Err field must be set.

@@ -137,7 +137,7 @@ type fleet struct {
 	audit          eventAudit
 
 	mu       sync.Mutex
-	acquired []*redlock.Lock // These references keep the garbage collector from stopping renewal.
+	acquired []*redlock.Lock
 }
 
 // build creates a fleet and returns its first client, without starting a bubble.

@@ -56,11 +56,15 @@ func TestCallsDuringDowngrade(t *testing.T) {
 			c.unlock(lock)
 		},
 		"Close": func(c *client, lock *redlock.Lock, downgraded func() error) {
-			c.assertNoError(c.Close())
-			c.assertEndedWith(lock, redlock.ErrClosed)
-			if err := downgraded(); err != nil && err != redlock.ErrClosed {
-				c.assertErrorIs(err, redlock.ErrReleased, redlock.ErrClosed)
+			closed := startCall(func(context.Context) error { return c.Close() })
+			if err := downgraded(); err != nil {
+				c.assertErrorIs(err, redlock.ErrClosed)
 			}
+			time.Sleep(sec)
+			c.assertEndedWith(lock, redlock.ErrClosed)
+			c.assertErrorIs(c.newClient().acquireErr(tryLock), redlock.ErrHeld)
+			c.unlock(lock)
+			c.assertNoError(closed())
 		},
 	} {
 		for _, at := range timeSteps(60, ms/2) {

@@ -119,7 +119,8 @@ func TestReentrantAfterReleaseOrCancel(t *testing.T) {
 		time.Sleep(2 * sec)
 		lock := c.mustLock(reenterWithoutCancel(lost))
 		c.assertTrue(lock.Value() != lost.Value(), "nested in a lock that was lost")
-		c.assertNoError(c.Close())
+		go c.Close()
+		<-lock.Context().Done()
 		c.assertErrorIs(errOf(reenterWithoutCancel(lock)), redlock.ErrClosed)
 	})
 }
@@ -174,7 +175,6 @@ func firstMember(set *multilock.Lock, err error) (*redlock.Lock, error) {
 	if err != nil {
 		return nil, err
 	}
-	set.Context().Done() // This keeps the other members from the garbage collector.
 	return set.Locks()[0], nil
 }
 

@@ -4,14 +4,11 @@ import (
 	"context"
 	"errors"
 	"maps"
-	"runtime"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/quorumlock/redlock/internal/opaque"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 )
@@ -96,75 +93,32 @@ func TestNilLock(t *testing.T) {
 	}
 }
 
-// A handle that is dropped without Unlock is not renewed any more. The lock lasts until its Until, since
-// the application may have read that.
-func TestDroppedHandle(t *testing.T) {
+// An application may hold a lock for the rest of its life, and so never use the handle again.
+func TestUnreferencedLockIsRenewed(t *testing.T) {
 	forEachCase(t, modelNodes(3), map[string]func(c *client){
-		"the only one": func(c *client) { c.assertNoError(c.acquireErr(blockingLock)) },
-		"the last of nested ones": func(c *client) {
-			outer, _ := blockingLock(c, background)
-			c.assertNoError(errOf(blockingLock(c, outer.Context(), redlock.Reentrant())))
+		"the only handle": func(c *client) { c.assertNoError(errOf(c.Lock(background, "x"))) },
+		"the last of nested handles": func(c *client) {
+			outer, _ := c.Lock(background, "x")
+			c.assertNoError(errOf(c.Lock(outer.Context(), "x", redlock.Reentrant())))
 			c.unlock(outer)
 		},
 	}, func(c *client, drop func(*client)) {
 		drop(c)
 		collectGarbage()
-		c.sleepUntil(defaultValidity - 1)
-		c.assertEqual("extensions and releases", c.requestCount(node.Extend)+c.requestCount(node.Release), 0)
-		c.healAndAssertClean()
-		events := c.events(redlock.LockForgotten, redlock.LockLost)
-		if len(events) != 2 || events[0].Kind != redlock.LockForgotten || events[0].Name != "x" {
-			c.Fatalf("events %v", events)
-		}
-		c.assertErrorContains(events[1].Err, "garbage collected")
+		time.Sleep(3 * defaultTTL)
+		c.assertErrorIs(errOf(c.newClient().TryLock(background, "x")), redlock.ErrHeld)
+		c.assertEqual("events", c.events(redlock.LockLost), "[]")
 	})
 }
 
-// LockForgotten is not emitted while the lock's context or a nested handle is reachable, or after Unlock.
-func TestReachableLockIsNotForgotten(t *testing.T) {
-	forEachCase(t, modelNodes(3), map[string]func(c *client, lock *redlock.Lock) (kept any){
-		"its Context":     func(_ *client, lock *redlock.Lock) any { return lock.Context() },
-		"Done":            func(_ *client, lock *redlock.Lock) any { return lock.Context().Done() },
-		"a nested handle": func(c *client, lock *redlock.Lock) any { return c.mustReenter(lock) },
-		"unlocked":        func(_ *client, lock *redlock.Lock) any { return lock.Unlock(background) },
-		"a derived context": func(c *client, lock *redlock.Lock) any {
-			ctx, cancel := context.WithCancel(lock.Context())
-			c.Cleanup(cancel)
-			return ctx
-		},
-	}, func(c *client, keep func(*client, *redlock.Lock) any) {
-		lock, err := blockingLock(c, background)
-		c.assertNoError(err)
-		kept := keep(c, lock)
-		collectGarbage()
-		time.Sleep(2 * defaultTTL)
-		c.assertEqual("events", c.events(redlock.LockForgotten, redlock.LockLost), "[]")
-		runtime.KeepAlive(kept)
-	})
-}
-
-// A nested handle that is dropped counts as unlocked, and only once.
-func TestDroppedNestedHandle(t *testing.T) {
-	modelNodes(3).subtest(t, "of a held lock", func(c *client) {
-		outer := c.mustTryLockAndSleep()
-		c.assertNoError(errOf(blockingLock(c, outer.Context(), redlock.Reentrant())))
-		var freed atomic.Bool
-		c.assertNoError(c.Do(outer.Context(), "x", func(_ context.Context, lock *redlock.Lock) error {
-			runtime.AddCleanup(opaque.Value(lock), freed.Store, true)
-			return nil
-		}, redlock.Reentrant()))
-		collectGarbage()
-		c.assertTrue(freed.Load(), "a nested handle is kept until the outer one ends")
-		c.unlockAndAssertClean(outer)
-		c.assertEqual("events", c.events(redlock.LockForgotten, redlock.LockLost), "[]")
-	})
-	modelNodes(3).subtest(t, "of a lost lock, after its Unlock", func(c *client) {
+// Unlocking the nested handle of a lost lock must not free the keys that the outer holder may still rely on.
+func TestLostLockIsReleasedByItsLastHandle(t *testing.T) {
+	modelNodes(3).run(t, func(c *client) {
 		outer := c.mustTryLockAndSleep()
 		inner, _ := blockingLock(c, outer.Context(), redlock.Reentrant())
 		c.deleteKey("x", node0, node1)
 		c.assertErrorIs(inner.Extend(background), redlock.ErrLost)
 		c.assertErrorIs(inner.Unlock(background), redlock.ErrLost)
-		collectGarbage()
 		c.assertEqual("releases", c.requestCount(node.Release), 0)
 		c.assertErrorIs(outer.Unlock(background), redlock.ErrLost)
 		c.assertEqual("releases", c.requestCount(node.Release), 3)

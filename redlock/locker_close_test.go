@@ -65,19 +65,20 @@ func TestCloseRaces(t *testing.T) {
 		"with a win": func(c *client) {
 			w := c.startAcquire(tryLock)
 			time.Sleep(4 * ms)
-			c.assertNoError(c.Close())
+			closed := startCall(func(context.Context) error { return c.Close() })
 			if w.waitForResult() == nil {
+				<-w.lock.Context().Done()
 				c.assertEndedWith(w.lock, redlock.ErrClosed)
+				c.unlock(w.lock)
 			}
+			c.assertNoError(closed())
 		},
 		"with Unlock": func(c *client) {
 			lock := c.mustAcquire(tryLock)
 			result := make(chan error)
 			go func() { result <- lock.Unlock(background) }()
 			c.assertNoError(c.Close())
-			if err := <-result; err != nil {
-				c.assertErrorIs(err, redlock.ErrReleased, redlock.ErrClosed)
-			}
+			c.assertNoError(<-result)
 		},
 	} {
 		for range 150 {

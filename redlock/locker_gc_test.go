@@ -56,7 +56,7 @@ func TestDroppedLockerCloses(t *testing.T) {
 		fixture := c.newUnclosedFixture()
 		use(c, fixture.newLocker())
 		fixture.assertClosedAfterGC()
-		fixture.assertEqual("unexpected events", fixture.events(redlock.NodeDown, redlock.LockLost, redlock.LockForgotten), "[]")
+		fixture.assertEqual("unexpected events", fixture.events(redlock.NodeDown, redlock.LockLost), "[]")
 		c.assertNoOwnKeys()
 	})
 }
@@ -158,7 +158,7 @@ func TestDroppedLockerKeepsItsLocks(t *testing.T) {
 		done := lock.Context().Done()
 		fixture.assertOpenAfterGC()
 		time.Sleep(3 * defaultTTL)
-		fixture.assertEqual("ended", fixture.events(redlock.LockLost, redlock.LockForgotten, redlock.ReleaseEnded), "[]")
+		fixture.assertEqual("ended", fixture.events(redlock.LockLost, redlock.ReleaseEnded), "[]")
 		c.assertNoError(c.ForceUnlock(background, "x"))
 		<-done
 		time.Sleep(defaultTTL)

@@ -47,6 +47,7 @@ func TestEveryCloseWaitsForTheReleases(t *testing.T) {
 	embeddedNodes(3).run(t, func(f *client) {
 		c := f.newDirectClient()
 		lock := c.mustTryLockAndSleep(hourLease)
+		c.unlockWhenCancelled()
 		go c.Close()
 		<-lock.Context().Done()
 		c.assertNoError(c.Close())
@@ -69,6 +70,7 @@ func TestCloseWaitsForASlowNode(t *testing.T) {
 				}
 				time.Sleep(50 * ms)
 			}
+			c.unlockWhenCancelled()
 			c.assertNoError(c.Close())
 			c.assertNoKeysMatching("many/*")
 		})
@@ -78,12 +80,14 @@ func TestCloseWaitsForASlowNode(t *testing.T) {
 		c.mustLockManyConcurrently(400)
 		time.Sleep(100 * ms)
 		c.embedded.Node(2).Delay(100 * ms)
+		c.unlockWhenCancelled()
 		c.assertNoError(c.Close())
 		c.assertNoKeysMatching("many/*")
 	})
 	modelNodes(1).subtest(t, "nodes passed to NewNodes", func(f *client) {
 		c := f.withWrappedLinks(func(_ int, n *link) node.Node { return &serialNode{Node: n.backend} })
 		c.mustLockManyConcurrently(600)
+		c.unlockWhenCancelled()
 		c.assertNoError(c.Close())
 		c.assertNoOwnKeys()
 	})
@@ -101,6 +105,7 @@ func TestShutdownWithADeadMinority(t *testing.T) {
 			c.mustLock(c.Lock(background, "short"))
 			c.mustTryLockAndSleep(hourLease)
 			c.applyToServers(fault, node2)
+			c.unlockWhenCancelled()
 			c.assertNoError(c.Shutdown(background))
 			c.assertElapsedBetween(0, nodeTimeout+relayRoundTrip)
 			c.assertEqual("reports", len(c.events(redlock.ReleaseAbandoned)), 1)
@@ -121,6 +126,7 @@ func TestCloseNamesTheLongLocksThatStayTaken(t *testing.T) {
 		c.assertNoError(errOf(c.mustLock(c.Lock(background, "detached", hourLease)).Detach()))
 		c.mustTryLockAndSleep(hourLease)
 		c.applyToServers((*redlocktest.Node).Cut, node1, node2)
+		c.unlockWhenCancelled()
 
 		err := c.Close()
 		c.assertElapsedBetween(nodeTimeout, nodeTimeout+relayRoundTrip)
@@ -138,6 +144,7 @@ func TestShutdownWaitsThroughAnOutage(t *testing.T) {
 	variants := map[string]func(c *client){
 		"held": func(c *client) {
 			c.mustTryLockAndSleep(hourLease)
+			c.unlockWhenCancelled()
 			cut(c)
 		},
 		"the release of a Do has failed": func(c *client) {
@@ -179,17 +186,20 @@ func TestShutdownWaitsThroughAnOutage(t *testing.T) {
 func TestShutdown(t *testing.T) {
 	modelNodes(3).subtest(t, "releases even if ctx has ended", func(c *client) {
 		c.mustTryLockAndSleep()
+		c.unlockWhenCancelled()
 		c.assertNoError(c.Shutdown(ctxCanceledAfter(0)))
 		c.assertNoOwnKeys()
 	})
 	modelNodes(3).subtest(t, "waits only until the keys have expired", func(c *client) {
 		c.mustTryLockAndSleep()
+		c.unlockWhenCancelled()
 		c.setLinks(refuseConnections)
 		c.assertNoError(c.Shutdown(background))
 		c.assertElapsedBetween(defaultTTL, defaultTTL+sec)
 	})
 	modelNodes(3).subtest(t, "does not wait for a permanent error", func(c *client) {
 		c.mustTryLockAndSleep()
+		c.unlockWhenCancelled()
 		c.setLinks(permanentError(errCustom))
 		c.requireUnreleased(c.Shutdown(background), "x")
 		c.assertElapsedBetween(0, 10*ms)
@@ -208,6 +218,7 @@ func TestShutdown(t *testing.T) {
 	})
 	modelNodes(3).subtest(t, "each call has its own ctx, and Close waits for them all", func(c *client) {
 		c.mustTryLockAndSleep()
+		c.unlockWhenCancelled()
 		c.setLinks(temporaryError(errCustom))
 		c.setLinksAfter(5*sec, healthy)
 		patient := startCall(c.Shutdown)
@@ -220,6 +231,7 @@ func TestShutdown(t *testing.T) {
 	})
 	modelNodes(3).subtest(t, "leaves only the rest of a MinHold", func(c *client) {
 		c.mustTryLockAndSleep(redlock.MinHold(8 * sec))
+		c.unlockWhenCancelled()
 		c.setLinks(temporaryError(errCustom))
 		c.setLinksAfter(5*sec, healthy)
 		c.assertNoError(c.Shutdown(background))
@@ -268,6 +280,7 @@ func TestObserverMayCallClose(t *testing.T) {
 			}
 		}))
 		c.mustTryLockAndSleep(hourLease)
+		c.unlockWhenCancelled()
 		closer.Store(c.Locker)
 		switch kind {
 		case redlock.AcquireEnded, redlock.RenewEnded:

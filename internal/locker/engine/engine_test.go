@@ -104,7 +104,7 @@ func TestUnreleasedErrorHasTheFirstReasonOfEachNode(t *testing.T) {
 	runWithEngine(t, func(f *fixture) {
 		first, second := errors.New("first"), errors.New("second")
 		values := []claim.Unreleased{{Name: "y", ErrByNode: []error{nil, first}}, {Name: "x", ErrByNode: []error{nil, second}}}
-		if got := f.unreleasedError(values, nil).Error(); got != "[x y] b first" {
+		if got := f.unreleasedError(nil, values, nil).Error(); got != "[x y] b first" {
 			f.Errorf("the error is %q", got)
 		}
 	})
@@ -144,17 +144,17 @@ func TestFirstQuarantineWarningNeedsAllNodesToBeEmpty(t *testing.T) {
 }
 
 func TestShutdownWaitsUntilItsLastCallHasGivenUp(t *testing.T) {
-	var state shutdownState
+	var calls waitingCalls
 	for range 2 {
-		removeFirst := state.addWaitingCall()
-		ctx, _ := state.waitContext()
-		removeSecond := state.addWaitingCall()
-		removeFirst()
-		if _, isWaiting := state.waitContext(); !isWaiting || ctx.Err() != nil {
+		calls.add()
+		ctx, _ := calls.context()
+		calls.add()
+		calls.remove()
+		if _, isWaiting := calls.context(); !isWaiting || ctx.Err() != nil {
 			t.Error("the wait has ended with the first call")
 		}
-		removeSecond()
-		if _, isWaiting := state.waitContext(); isWaiting || ctx.Err() == nil {
+		calls.remove()
+		if _, isWaiting := calls.context(); isWaiting || ctx.Err() == nil {
 			t.Error("the wait outlasts the last call")
 		}
 	}

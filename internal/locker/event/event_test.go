@@ -29,8 +29,7 @@ func TestEventsAreObservedAndLoggedAtTheirLevel(t *testing.T) {
 		kinds []Kind
 	}{
 		{"WARN", failure, []Kind{LockLost, NodeDown, NodeQuarantined, NodeMayEvict, NodeGuardBypassed, NodeHasReplicas}},
-		{"WARN", failure, []Kind{ReleaseAbandoned, OverloadStarted, NodeSettled}},
-		{"WARN", nil, []Kind{LockForgotten}},
+		{"WARN", failure, []Kind{ReleaseAbandoned, OverloadStarted, NodeSettled, LockDetached}},
 		{"INFO", nil, []Kind{NodeSettled, NodeUp, OverloadEnded}},
 		{"DEBUG", nil, []Kind{TokenWrittenBack}},
 		{"DEBUG", failure, []Kind{RenewEnded}},

@@ -34,7 +34,7 @@ var endings = map[string]struct {
 	"Detach": {func(_ *fixture, lock *redlock.Lock) { _, _ = lock.Detach() },
 		redlock.ErrReleased, redlock.LockDetached, redlock.ErrNoQuorum, 0},
 	"Close": {func(f *fixture, _ *redlock.Lock) { _ = f.locker.Close() },
-		redlock.ErrClosed, redlock.ReleaseEnded, redlock.ErrClosed, 1},
+		redlock.ErrClosed, redlock.LockDetached, redlock.ErrClosed, 0},
 	"LoseByName": {func(f *fixture, _ *redlock.Lock) { f.table.LoseByName("x", errLostInTest) },
 		redlock.ErrLost, redlock.LockLost, redlock.ErrLost, 1},
 }
@@ -48,6 +48,7 @@ func TestCallsOnAnEndedLockReportTheCause(t *testing.T) {
 			h := opaque.Value(lock)
 			f.sleepUntil(sec)
 			ending.end(f, lock)
+			heldFor := time.Since(f.began)
 
 			var cause error
 			h.Lock().OnCancel(func(_ *held.Lock, err error) { cause = err })
@@ -67,7 +68,7 @@ func TestCallsOnAnEndedLockReportTheCause(t *testing.T) {
 			require.Equal(f, "all requests", len(f.sendTimes(func(node.Request) bool { return true })), 1+ending.releases)
 			require.Equal(f, "locks and timers", fmt.Sprint(len(f.table.Locks()), f.table.Scheduled()), "0 0")
 			last := f.eventsOf(ending.event)
-			require.Equal(f, "last events, and the time held", fmt.Sprint(len(last), last[0].Held), "1 1s")
+			require.Equal(f, "last events, and the time held", fmt.Sprint(len(last), last[0].Held), fmt.Sprint(1, heldFor))
 			require.Equal(f, "name and token of the last event", fmt.Sprint(last[0].Name, " ", last[0].Token), "x 7")
 			require.Equal(f, "losses", len(f.eventsOf(redlock.LockLost)) > 0, ending.cause == redlock.ErrLost)
 		})
@@ -228,7 +229,7 @@ func TestUnlockThatLosesARaceReportsTheOtherCause(t *testing.T) {
 		lock := f.mustLock("x")
 		_ = f.locker.Close()
 		require.ErrorIs(f, held.UnlockAll(f.Context(), []*held.Handle{opaque.Value(lock)})[0], redlock.ErrClosed)
-		require.Equal(f, "last events", len(f.eventsOf(redlock.ReleaseEnded)), 1)
+		require.Equal(f, "events of a release", len(f.eventsOf(redlock.ReleaseEnded)), 0)
 	})
 	runWithLocker(t, "a loss, whose release it awaits", func(f *fixture) {
 		lock := f.mustLock("x")
@@ -250,7 +251,6 @@ func TestFinishedWorkDoesNotKeepItsHandle(t *testing.T) {
 	runWithLocker(t, "nested", func(f *fixture) {
 		outer := opaque.Value(f.mustLock("x"))
 		inner := outer.Nest(f.Context(), false)
-		inner.Pin() // The garbage collector must not call into the bubble.
 		work, stop := held.NewWorkContext(f.Context(), outer.Context(), inner)
 		stop()
 		require.ErrorIs(f, context.Cause(work), context.Canceled)

@@ -60,7 +60,12 @@ func (h *Handle) Err() error {
 	if h.unlockedWhileHeld.Load() {
 		return errs.ErrReleased
 	}
-	return h.lock.expireIfDue()
+	err := h.lock.expireIfDue()
+	if err == errs.ErrReleased && h.lock.wasInterrupted() {
+		// The error must match the cause of the context.
+		return errs.Detail(errs.ErrReleased, errs.ErrClosed)
+	}
+	return err
 }
 
 // errIfEnded is like Err, but returns nil for a lock that Close has only interrupted.

@@ -55,7 +55,7 @@ func newGrantingLocker(tb testing.TB, releaseDelay time.Duration, opts ...redloc
 	if err != nil {
 		tb.Fatal(err)
 	}
-	tb.Cleanup(func() { _ = locker.Close() })
+	tb.Cleanup(func() { _ = opaque.Pointer(locker).Engine().ReleaseAllAndClose() })
 	return locker, n
 }
 
@@ -136,10 +136,14 @@ func TestLockEndsOnlyOnce(t *testing.T) {
 		if !lock.FinishWith(first) || lock.FinishWith(redlock.ErrReleased) || lock.FinishWith(redlock.ErrLost) {
 			t.Errorf("%v: want only the first FinishWith to succeed", first)
 		}
-		// Unlock releases the keys of a lost lock.
+		// Unlock releases the keys of a lost lock, but not those that Close has left to expire.
+		wantRequests := 2
+		if first == redlock.ErrClosed {
+			wantRequests = 1
+		}
 		_ = handle.Unlock(t.Context())
 		cause := context.Cause(handle.Context())
-		if sent := nodes[0].sent.Load(); !errors.Is(handle.Err(), first) || cause != first || sent != 2 {
+		if sent := nodes[0].sent.Load(); !errors.Is(handle.Err(), first) || cause != first || int(sent) != wantRequests {
 			t.Errorf("ended by %v, with cause %v and %d requests, want %v", handle.Err(), cause, sent, first)
 		}
 	}

@@ -1,0 +1,201 @@
+package redlock_test
+
+// This file tests that only Unlock frees a lock, even while its Locker closes.
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/redlock"
+)
+
+// unlockWait is how long Close waits for Unlock.
+const unlockWait = 2 * sec
+
+// lockKind says how to acquire one kind of lock on "x", and how another client competes for it.
+type lockKind struct {
+	acquire    acquireFunc
+	compete    acquireFunc
+	nameOnNode string
+}
+
+var kindsHeldDuringClose = map[string]lockKind{
+	"exclusive":  {tryLock, blockingLock, "x"},
+	"shared":     {tryRLock, blockingLock, "x"},
+	"permit":     {acquirePermit(1), acquirePermit(1), "x:{x}:permit:0"},
+	"downgraded": {acquireAndDowngrade, blockingLock, "x"},
+}
+
+func acquireAndDowngrade(c *client, ctx context.Context, opts ...redlock.LockOption) (*redlock.Lock, error) {
+	lock := c.mustLock(tryLock(c, ctx, opts...))
+	return lock, lock.Downgrade(ctx)
+}
+
+func (c *client) startClose() (wait func() error) {
+	return startCall(func(context.Context) error { return c.Close() })
+}
+
+// Shutdown renews the lock for longer than its TTL. The successor gets it as soon as the holder unlocks, and not before.
+func TestClosingLockerWaitsForUnlock(t *testing.T) {
+	for method, workTime := range map[string]time.Duration{"Close": unlockWait - ms, "Shutdown": 3 * defaultTTL} {
+		t.Run(method, func(t *testing.T) {
+			forEachCase(t, embeddedNodes(3), kindsHeldDuringClose, func(f *client, kind lockKind) {
+				c := f.newDirectClient()
+				lock := c.mustAcquire(kind.acquire)
+				successor := f.newDirectClient().startAcquire(kind.compete)
+				time.Sleep(sec)
+				c.resetStopwatch()
+				unlocked := startCallAfter(workTime, func(ctx context.Context) error {
+					c.assertEndedWith(lock, redlock.ErrClosed)
+					return lock.Unlock(ctx)
+				})
+				closed := startCall(func(context.Context) error {
+					if method == "Close" {
+						return c.Close()
+					}
+					return c.Shutdown(c.ctxWithTimeout(time.Minute))
+				})
+
+				next := successor.waitForLock()
+				c.assertElapsedBetween(workTime, workTime+50*ms)
+				c.assertNoError(unlocked())
+				c.assertNoError(closed())
+				c.assertElapsedBetween(workTime, workTime+50*ms)
+				c.assertErrorIs(lock.Err(), redlock.ErrReleased, redlock.ErrClosed)
+				c.unlockAndAssertClean(next)
+			})
+		})
+	}
+}
+
+func TestCloseLeavesALockThatIsNotUnlocked(t *testing.T) {
+	for _, ttl := range []time.Duration{defaultTTL, time.Minute} {
+		forEachCase(t, embeddedNodes(3), kindsHeldDuringClose, func(f *client, kind lockKind) {
+			c := f.newDirectClient()
+			lock := c.mustAcquire(kind.acquire, redlock.TTL(ttl))
+			successor := f.newDirectClient().startAcquire(kind.compete)
+			time.Sleep(sec)
+			c.resetStopwatch()
+			c.requireUnreleased(c.Close(), kind.nameOnNode)
+			c.assertElapsed(unlockWait)
+
+			c.assertErrorIs(lock.Unlock(background), redlock.ErrClosed)
+			c.assertEndedWith(lock, redlock.ErrClosed)
+			c.assertErrorIs(c.lastEvent(redlock.LockDetached).Err, redlock.ErrClosed)
+			c.assertEqual("releases", c.events(redlock.ReleaseEnded), "[]")
+			successor.waitForLock()
+			validity := lock.Until().Sub(c.stopwatchStart)
+			c.assertElapsedBetween(validity, validity+sec)
+		})
+	}
+}
+
+// A placeholder must not replace a key that would outlive it, because the holder may still be working.
+func TestCloseKeepsTheMinHoldOfALockThatIsNotUnlocked(t *testing.T) {
+	for minHold, freeAt := range map[time.Duration]time.Duration{sec: defaultTTL, 5 * sec: defaultTTL, time.Minute: time.Minute} {
+		embeddedNodes(3).subtest(t, minHold.String(), func(f *client) {
+			c := f.newDirectClient()
+			c.mustTryLockAndSleep(redlock.MinHold(minHold))
+			c.assertNoError(c.Close())
+			c.assertNoError(c.lastEvent(redlock.LockDetached).Err)
+			f.newDirectClient().mustAcquire(blockingLock)
+			c.assertElapsedBetween(freeAt-100*ms, freeAt+100*ms)
+		})
+	}
+	embeddedNodes(3).subtest(t, "over before Close", func(c *client) {
+		c.mustTryLockAndSleep(redlock.MinHold(sec))
+		time.Sleep(sec)
+		c.requireUnreleased(c.Close(), "x")
+	})
+}
+
+// An interrupted holder can give up its MinHold and release by value, but must not begin anything else.
+func TestCallsWhileCloseWaits(t *testing.T) {
+	modelNodes(3).run(t, func(c *client) {
+		lock := c.mustTryLockAndSleep(redlock.MinHold(time.Hour))
+		closed := c.startClose()
+		time.Sleep(sec)
+		c.assertErrorIs(lock.Extend(background), redlock.ErrClosed)
+		c.assertErrorIs(lock.Downgrade(background), redlock.ErrClosed)
+		c.assertErrorIs(errOf(lock.Detach()), redlock.ErrClosed)
+		c.assertErrorIs(errOf(c.Extend(background, "x", lock.Value(), sec)), redlock.ErrClosed)
+		lock.SetMinHold(0)
+		c.assertNoError(c.Release(background, "x", lock.Value()))
+		c.assertNoError(closed())
+		c.assertNoOwnKeys()
+	})
+}
+
+// The holder of a lost lock may rely on its Until too. Such a lock is not held, so Close does not name it.
+func TestCloseKeepsTheKeysOfALostLock(t *testing.T) {
+	loseLock := func(c *client) *redlock.Lock {
+		lock := c.mustTryLockAndSleep()
+		c.deleteKey("x", node0, node1)
+		c.assertErrorIs(lock.Extend(background), redlock.ErrLost)
+		return lock
+	}
+	modelNodes(3).subtest(t, "until Unlock", func(c *client) {
+		lock := loseLock(c)
+		unlocked := startCallAfter(sec, lock.Unlock)
+		c.assertNoError(c.Close())
+		c.assertErrorIs(unlocked(), redlock.ErrLost)
+		c.assertNoOwnKeys()
+	})
+	modelNodes(3).subtest(t, "until they expire", func(c *client) {
+		lock := loseLock(c)
+		c.assertNoError(c.Close())
+		c.assertErrorIs(lock.Unlock(background), redlock.ErrLost)
+		c.assertEqual("releases", c.requestCount(node.Release), 0)
+	})
+}
+
+func TestOnlyADeadlineProlongsTheWaitForUnlock(t *testing.T) {
+	type limit struct {
+		newContext func(c *client) context.Context
+		wait       time.Duration
+	}
+	forEachCase(t, modelNodes(3), map[string]limit{
+		"no deadline":        {func(*client) context.Context { return background }, unlockWait},
+		"cancelled later":    {func(*client) context.Context { return ctxCanceledAfter(time.Minute) }, unlockWait},
+		"cancelled already":  {func(*client) context.Context { return ctxCanceledAfter(0) }, unlockWait},
+		"an early deadline":  {func(c *client) context.Context { return c.ctxWithTimeout(sec) }, unlockWait},
+		"a later deadline":   {func(c *client) context.Context { return c.ctxWithTimeout(time.Minute) }, time.Minute},
+		"a cancelled minute": {cancelledBeforeItsDeadline, 5 * sec},
+	}, func(c *client, row limit) {
+		c.mustTryLockAndSleep()
+		c.requireUnreleased(c.Shutdown(row.newContext(c)), "x")
+		c.assertElapsed(row.wait)
+	})
+	modelNodes(3).subtest(t, "each Shutdown has its own deadline", func(c *client) {
+		lock := c.mustTryLockAndSleep()
+		patient := startCall(func(context.Context) error { return c.Shutdown(c.ctxWithTimeout(time.Minute)) })
+		c.requireUnreleased(c.Shutdown(c.ctxWithTimeout(5*sec)), "x")
+		c.assertElapsed(5 * sec)
+		c.sleepUntil(30 * sec)
+		c.unlock(lock)
+		c.assertNoError(patient())
+	})
+}
+
+func cancelledBeforeItsDeadline(c *client) context.Context {
+	ctx, cancel := context.WithTimeout(background, time.Minute)
+	time.AfterFunc(5*sec, cancel)
+	return ctx
+}
+
+// Close cancels the context of the Downgrade. The lock can be renewed only if the Downgrade completes regardless.
+func TestLockIsRenewedAfterCloseInterruptsItsDowngrade(t *testing.T) {
+	forEachValue(t, modelNodes(3), timeSteps(10, ms), func(c *client, at time.Duration) {
+		lock := c.mustTryLockAndSleep()
+		c.models[0].advanceTokenCounter(time.Hour) // The token needs a second round trip.
+		closed := startCallAfter(at, func(context.Context) error { return c.Shutdown(c.ctxWithTimeout(time.Minute)) })
+		if err := lock.Downgrade(lock.Context()); err != nil {
+			c.assertErrorIs(err, redlock.ErrClosed)
+		}
+		time.Sleep(3 * defaultTTL)
+		c.unlock(lock)
+		c.assertNoError(closed())
+	})
+}
