@@ -55,7 +55,8 @@ x-server: &server
     - --repl-diskless-sync-delay
     - "0"
     # The ports are published only on the host's loopback interface. Set a password or create an ACL user before
-    # exposing them to a network (see docs/servers.md).
+    # exposing them to a network (see docs/servers.md#acl-permissions). To disable the default user, follow
+    # docs/servers.md#the-default-user.
     - --protected-mode
     - "no"
   # Run as the owner of /data. The official images switch to this user in their entrypoint, which is overridden above.

@@ -45,7 +45,7 @@ x-master: &master
     - ""
     # Protected mode is disabled because clients connect from outside the container. The ports are published only on the
     # host's loopback interface. Set a password or create an ACL user before exposing them to a network (see
-    # docs/servers.md).
+    # docs/servers.md#acl-permissions). To disable the default user, follow docs/servers.md#the-default-user.
     - --protected-mode
     - "no"
   healthcheck:

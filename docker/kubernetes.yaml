@@ -2,14 +2,18 @@
 #
 #   PASSWORD=$(openssl rand -hex 32)
 #   kubectl create secret generic redlock --from-literal=password="$PASSWORD" --from-literal=users.acl="
-#   user default on nopass resetkeys resetchannels -@all +ping
-#   user locks on #$(printf %s "$PASSWORD" | sha256sum | cut -d' ' -f1) resetchannels ~lock:* ~redlock:* &redlock:* +info +eval +evalsha +set +get +del +pttl +pexpire +time +zadd +zscore +zrevrange +zrangebyscore +zrem +exists +scan +publish +subscribe
+#   user default off ~* +@all
+#   user probe on nopass resetchannels +ping
+#   user locks on #$(printf %s "$PASSWORD" | sha256sum | cut -d' ' -f1) resetchannels ~lock:* ~redlock:* &redlock:* +info +eval +evalsha +set +get +del +pttl +pexpire +time +zadd +zscore +zrevrange +zrangebyscore +zrem +exists +scan +publish +subscribe +acl|dryrun
 #   "
 #   kubectl apply -f docker/kubernetes.yaml
 #
-# These commands avoid writing the password to a file, and the server stores only its hash. The unauthenticated default
-# user can run only PING, which the probes need. The ACL requires lock keys to start with "lock:", so configure clients
-# with WithKeyPrefix("lock:").
+# These commands avoid writing the password to a file, and the server stores only its hash. The ACL requires lock keys
+# to start with "lock:", so configure clients with WithKeyPrefix("lock:"). The probe user accepts any password, and can
+# run only PING.
+#
+# The default user is disabled, but must keep its permissions. Otherwise many server versions lose their locks in a
+# restart (see docs/servers.md#the-default-user). "redlock doctor" needs +acl|dryrun to check this.
 #
 # Configure clients with all three pod hostnames. Never use the Service name, which resolves to all three masters.
 #
@@ -129,7 +133,7 @@ spec:
             capabilities: {drop: [ALL]}
           # With -e, an error reply such as LOADING fails the probe.
           startupProbe:
-            exec: {command: [redis-cli, -e, ping]}
+            exec: {command: [redis-cli, --user, probe, --pass, unused, --no-auth-warning, -e, ping]}
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 60
@@ -137,14 +141,14 @@ spec:
           # can vote. The delay covers 30 s of DNS caching, the MaxTTL (10 s by default) and a margin. Increase it if
           # you raise the MaxTTL (see docs/servers.md#kubernetes).
           readinessProbe:
-            exec: {command: [redis-cli, -e, ping]}
+            exec: {command: [redis-cli, --user, probe, --pass, unused, --no-auth-warning, -e, ping]}
             initialDelaySeconds: 50
             periodSeconds: 5
             timeoutSeconds: 2
           # The liveness probe is lenient because every restart triggers a quarantine, and clients already skip
           # unresponsive masters.
           livenessProbe:
-            exec: {command: [redis-cli, -e, ping]}
+            exec: {command: [redis-cli, --user, probe, --pass, unused, --no-auth-warning, -e, ping]}
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6

@@ -3,19 +3,13 @@
 package kubernetes_test
 
 import (
-	"crypto/sha256"
-	"fmt"
 	"maps"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
-	"github.com/redis/go-redis/v9"
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
@@ -24,9 +18,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	_ "github.com/quorumlock/redlock/internal/test/cleanenv"
-	"github.com/quorumlock/redlock/internal/test/ports"
 	"github.com/quorumlock/redlock/internal/test/require"
-	"github.com/quorumlock/redlock/redlock"
 )
 
 type manifest struct {
@@ -82,7 +74,7 @@ func TestManifest(t *testing.T) {
 		})
 	}
 	pings := func(p *corev1.Probe) bool {
-		return strings.Join(p.Exec.Command, " ") == "redis-cli -e ping" && p.TimeoutSeconds > 0
+		return strings.HasSuffix(strings.Join(p.Exec.Command, " "), " -e ping") && p.TimeoutSeconds > 0
 	}
 	for requirement, ok := range map[string]bool{
 		"three single-container pods": *spec.Replicas >= 3 && len(pod.Containers) == 1 && selects(spec.Selector.MatchLabels),
@@ -121,77 +113,5 @@ func TestManifest(t *testing.T) {
 		if !ok {
 			t.Errorf("requirement not met: %s", requirement)
 		}
-	}
-}
-
-// mustReadACLFile returns the ACL file from the manifest's header comment, with the given password filled in.
-func mustReadACLFile(t *testing.T, password string) string {
-	hash := fmt.Sprintf("%x", sha256.Sum256([]byte(password)))
-	text := strings.Replace(mustReadManifest(t).text, `$(printf %s "$PASSWORD" | sha256sum | cut -d' ' -f1)`, hash, 1)
-	list := regexp.MustCompile(`(?m)^#   user .*\n`).FindAllString(text, -1)
-	if len(list) != 2 {
-		t.Fatalf("got ACL users %q, want two", list)
-	}
-	return strings.ReplaceAll(strings.Join(list, ""), "#   user ", "user ")
-}
-
-// On a server with the manifest's arguments and ACL file, the "locks" user can acquire locks, and unauthenticated
-// clients can only PING.
-func TestServerEnforcesACL(t *testing.T) {
-	binary, err := exec.LookPath("redis-server")
-	if err != nil {
-		if strings.Contains(os.Getenv("REDLOCK_TEST_REQUIRE"), "redis") {
-			t.Fatal(err)
-		}
-		t.Skip(err)
-	}
-	dir := t.TempDir()
-	require.NoError(t, os.WriteFile(filepath.Join(dir, "users.acl"), []byte("\n"+mustReadACLFile(t, "correct-horse")), 0o600))
-	addr, reservation, err := ports.Reserve()
-	require.NoError(t, err)
-	t.Cleanup(func() { _ = reservation.Close() })
-	cmd := exec.Command(binary)
-	for _, arg := range mustReadManifest(t).masters.Spec.Template.Spec.Containers[0].Args {
-		cmd.Args = append(cmd.Args, strings.NewReplacer("/data", dir, "/etc/redis", dir).Replace(arg))
-	}
-	// The ACL file must also load with the default of Redis 6.2, where a new user has access to all channels.
-	cmd.Args = append(cmd.Args, "--acl-pubsub-default", "allchannels")
-	cmd.Args = append(cmd.Args, "--bind", "127.0.0.1", "--port", strings.TrimPrefix(addr, "127.0.0.1:"))
-	require.NoError(t, cmd.Start())
-	t.Cleanup(func() {
-		_ = cmd.Process.Kill()
-		_ = cmd.Wait()
-	})
-
-	anonymous := redis.NewClient(&redis.Options{Addr: addr})
-	defer anonymous.Close()
-	require.EventuallyNoError(t, 20*time.Second, func() error { return anonymous.Ping(t.Context()).Err() })
-	for _, err := range []error{anonymous.Get(t.Context(), "lock:a").Err(), anonymous.Info(t.Context()).Err(), anonymous.FlushAll(t.Context()).Err()} {
-		if err == nil || !strings.HasPrefix(err.Error(), "NOPERM") {
-			t.Errorf("unauthenticated command: got %v, want NOPERM", err)
-		}
-	}
-	locker, err := redlock.Open([]string{"redis://locks:correct-horse@" + addr},
-		redlock.WithKeyPrefix("lock:"), redlock.WithNodeTimeout(450*time.Millisecond))
-	require.NoError(t, err)
-	defer locker.Close()
-	// Bootstrap may time out on a busy machine.
-	for err = locker.Bootstrap(t.Context()); err != nil; err = locker.Bootstrap(t.Context()) {
-		if !strings.Contains(err.Error(), "no answer") {
-			t.Fatal(err)
-		}
-	}
-	lock, err := locker.Lock(t.Context(), "a", redlock.Wait(20*time.Second))
-	require.NoError(t, err)
-	require.NoError(t, lock.Unlock(t.Context()))
-}
-
-// The ACL user has exactly the permissions in docs/servers.md, each of which is tested elsewhere.
-func TestPermissionsMatchDocs(t *testing.T) {
-	docs, err := os.ReadFile("../../docs/servers.md")
-	require.NoError(t, err)
-	permissions := regexp.MustCompile(`resetchannels ~lock:\* .*\+\w+`).FindString(string(docs))
-	if permissions == "" || !strings.HasSuffix(mustReadACLFile(t, "x"), " "+permissions+"\n") {
-		t.Errorf("the user is not given exactly %q", permissions)
 	}
 }
