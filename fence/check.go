@@ -5,10 +5,14 @@ import (
 	"context"
 	"database/sql"
 	"database/sql/driver"
+	"errors"
 	"fmt"
 )
 
 var errNilTransaction = configError("the transaction is nil: check the error from beginning it")
+
+// errNoToken replaces sql.ErrNoRows in a failed check, which the application would mistake for the result of its read.
+var errNoToken = errors.New("the table returned no token: check its triggers")
 
 // SQLTx is the subset of *sql.Tx that [Table.Check] uses. It omits Commit and Rollback only so that GORM's
 // tx.Statement.ConnPool can be passed without a type assertion. Check rejects a value that lacks those methods.
@@ -21,9 +25,9 @@ type SQLTx interface {
 // can. Pass a *sql.Tx. With GORM, pass tx.Statement.ConnPool, and with bun, pass tx.Tx. For pgx, use [CheckPgx].
 //
 // Call Check before any read or write, because a read may fix a snapshot that lacks the previous holder's writes. A
-// rollback undoes the check, so commit even a transaction that only reads, and do not call Check inside a savepoint or
-// nested transaction. Rolling back to a later savepoint keeps the check. Check does not limit how long the transaction
-// may be idle; see "Suspended transactions" in the package documentation.
+// rollback undoes the check, so commit even a transaction that only reads or finds no row, and do not call Check inside
+// a savepoint or nested transaction. Rolling back to a later savepoint keeps the check. Check does not limit how long
+// the transaction may be idle; see "Suspended transactions" in the package documentation.
 //
 // Check returns [ErrStale] for a stale holder, and [github.com/quorumlock/redlock/redlock.ErrConfig] if the [Holder]
 // is not supported or tx is a pool or connection. After any error it rolls tx back, so that tx cannot be committed.
@@ -92,6 +96,9 @@ func (t *Table) checkGrants(grants []grant, upsert upsertFunc) error {
 	}
 	for _, g := range grants {
 		highest, err := upsert(g)
+		if errors.Is(err, sql.ErrNoRows) {
+			err = errNoToken
+		}
 		if err != nil {
 			return fmt.Errorf("fence: check %.100q in %s table %s: %w", g.name, t.dialect, t.name, err)
 		}

@@ -26,12 +26,11 @@
 //
 // The guarantee covers only the statements of those transactions, so follow these rules:
 //
-//   - Use the same lock name and the same table wherever you change the same data. On PostgreSQL, the default table
-//     depends on the role's search path; see [WithTable].
+//   - Use the same lock name and the same table wherever you change the same data.
 //   - Read the data that a write depends on in the same transaction.
-//   - If you must read in an earlier transaction, fence it with the same lock and commit it, because a rollback undoes
-//     the check. If the read finds no row, return nil instead of [sql.ErrNoRows]. Between the two transactions, the
-//     check does not protect you from other goroutines or requests that use the same token.
+//   - If you must read in an earlier transaction, fence it with the same lock, and use its result only if Tx returns nil
+//     or [sql.ErrNoRows]. Between the two transactions, the check does not protect you from other goroutines or requests
+//     that use the same token.
 //   - Stop at the first failed statement. MySQL, MariaDB and SQLite roll back the transaction after some errors, such as
 //     a deadlock, and then run each further statement in autocommit mode, without a check.
 //   - On MySQL and MariaDB, use InnoDB tables, and no statement that commits implicitly, such as TRUNCATE or CREATE.

@@ -10,21 +10,29 @@ import (
 	"time"
 )
 
+// savepoint separates the check from the function's writes.
+const savepoint = "redlock_fence_checked"
+
 // Tx runs fn in a transaction that is protected by the holder's fencing token. It begins the transaction, checks the
-// token, calls fn, and commits if fn returns nil. It rolls back on any error, and if fn panics. fn must use tx for all
+// token, calls fn, and commits if fn returns nil. It rolls back if fn returns an error or panics. fn must use tx for all
 // its statements, and must not commit or roll back.
 //
-// Tx waits while another transaction for the same lock name is open, so do not nest calls. For several names,
-// pass a multi-lock, or call [Table.Check] at the start of fn, in ascending order of the names. On PostgreSQL, the
-// transaction fails if it is idle for 10 s; see [WithIdleTimeout].
+// A missing row is a result that a later transaction may depend on. If fn's error matches [sql.ErrNoRows], Tx therefore
+// undoes everything that fn did, but commits the holder's token, so that a previous holder can no longer insert the row.
+//
+// Tx waits while another transaction for the same lock name is open, so do not nest calls. For several names, pass a
+// multi-lock, or call [Table.Check] at the start of fn, in ascending order of the names. Those checks are committed
+// only if fn returns nil. On PostgreSQL, the transaction fails if it is idle for 10 s; see [WithIdleTimeout].
 //
 // Tx can return the following errors:
 //
 //   - [ErrStale] if a later holder has committed, or if this process knows before the commit that the lock is lost or
 //     released. Nothing was written.
 //   - [github.com/quorumlock/redlock/redlock.ErrConfig] if the [Holder] is not supported. Nothing was written.
-//   - The error from fn, or from a statement before the commit. Nothing was written. After a deadlock or a
-//     serialization failure, call Tx again.
+//   - The unchanged error from fn if it matches sql.ErrNoRows. Only the token was written. If the token cannot be
+//     committed, for example because fn left [sql.Rows] open, Tx returns an error that does not match sql.ErrNoRows.
+//   - Any other error from fn, or the error from a statement before the commit. Nothing was written. After a deadlock
+//     or a serialization failure, call Tx again.
 //   - The error from the commit. If the connection failed or ctx was cancelled, the outcome is unknown. Check the
 //     data in another call of Tx, which waits for a pending commit.
 func (t *Table) Tx(ctx context.Context, holder Holder, fn func(tx *sql.Tx) error) error {
@@ -43,6 +51,11 @@ func (t *Table) Tx(ctx context.Context, holder Holder, fn func(tx *sql.Tx) error
 
 	began := time.Now()
 	err = t.checkAndRun(ctx, tx, grants, fn)
+	var noRowsErr error
+	if errors.Is(err, sql.ErrNoRows) {
+		noRowsErr = err
+		err = undoWrites(ctx, tx, noRowsErr)
+	}
 	// A lost lock usually surfaces as a cancelled context or a closed connection, which would hide the cause.
 	if staleErr := checkHeld(grants); staleErr != nil && !errors.Is(err, ErrStale) {
 		return errors.Join(staleErr, err)
@@ -52,6 +65,15 @@ func (t *Table) Tx(ctx context.Context, holder Holder, fn func(tx *sql.Tx) error
 	}
 	if err := tx.Commit(); err != nil {
 		return fmt.Errorf("fence: commit: %w", t.explainIdleTimeout(err, began))
+	}
+	return noRowsErr
+}
+
+// undoWrites returns the transaction to its state after the check. Its error does not wrap noRowsErr, because the caller
+// would then rely on a read that is not fenced.
+func undoWrites(ctx context.Context, tx *sql.Tx, noRowsErr error) error {
+	if _, err := tx.ExecContext(ctx, "ROLLBACK TO SAVEPOINT "+savepoint); err != nil {
+		return fmt.Errorf("fence: keep the check after %q: %w", noRowsErr, err)
 	}
 	return nil
 }
@@ -96,6 +118,10 @@ func (t *Table) checkAndRun(ctx context.Context, tx *sql.Tx, grants []grant, fn 
 	}
 	if err := t.checkGrants(grants, t.sqlUpsert(ctx, tx)); err != nil {
 		return err
+	}
+	// Repeating the check after a full rollback would be too late, because a waiting stale holder would commit first.
+	if _, err := tx.ExecContext(ctx, "SAVEPOINT "+savepoint); err != nil {
+		return fmt.Errorf("fence: set a savepoint: %w", err)
 	}
 	return fn(tx)
 }

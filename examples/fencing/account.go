@@ -23,14 +23,9 @@ type account struct {
 func (a account) update(ctx context.Context, lock fence.Holder, compute func(balance int) (int, error)) error {
 	var balance int
 	err := a.fences.Tx(ctx, lock, func(tx *sql.Tx) error {
-		err := tx.QueryRowContext(ctx, `SELECT balance FROM account WHERE id = $1`, a.id).Scan(&balance)
-		if errors.Is(err, sql.ErrNoRows) {
-			// Returning the error would roll back the token check, and a previous holder could still insert the row.
-			return nil
-		}
-		return err
+		return tx.QueryRowContext(ctx, `SELECT balance FROM account WHERE id = $1`, a.id).Scan(&balance)
 	})
-	if err != nil {
+	if err != nil && !errors.Is(err, sql.ErrNoRows) {
 		return err
 	}
 	balance, err = compute(balance)

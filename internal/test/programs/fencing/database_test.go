@@ -70,6 +70,20 @@ func forEachDatabase(t *testing.T, test func(*testing.T, database)) {
 	t.Run("sqlite", func(t *testing.T) { test(t, newSQLite(t)) })
 }
 
+// forEachPostgresClient runs a test on PostgreSQL with pgx, with lib/pq and behind PgBouncer.
+func forEachPostgresClient(t *testing.T, test func(*testing.T, database)) {
+	t.Run("pgx", func(t *testing.T) { test(t, postgres.newDatabase(t)) })
+	t.Run("pq", func(t *testing.T) { test(t, postgres.newDatabase(t).withLibPQ(t)) })
+	t.Run(pgBouncer.name, func(t *testing.T) { test(t, postgres.newDatabase(t).behindPgBouncer(t)) })
+}
+
+// forEachClient runs a test with every PostgreSQL client, on MariaDB and on SQLite.
+func forEachClient(t *testing.T, test func(*testing.T, database)) {
+	forEachPostgresClient(t, test)
+	t.Run(mariaDB.name, func(t *testing.T) { test(t, mariaDB.newDatabase(t)) })
+	t.Run("sqlite", func(t *testing.T) { test(t, newSQLite(t)) })
+}
+
 // open returns the same database with a new pool, and with further parameters in its connection string.
 func (db database) open(t testing.TB, parameters ...string) database {
 	t.Helper()
@@ -184,6 +198,9 @@ func deposit(tx *sql.Tx) error {
 	_, err := tx.Exec(fmt.Sprintf("UPDATE account SET balance = %d WHERE id = 1", balance+100))
 	return err
 }
+
+// insertDuplicate is a statement that fails.
+const insertDuplicate = "INSERT INTO account VALUES (1, 0)"
 
 func doNothing(*sql.Tx) error { return nil }
 

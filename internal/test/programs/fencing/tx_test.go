@@ -65,6 +65,24 @@ func TestTxRollsBackAfterErrorOrPanic(t *testing.T) {
 		}()
 		require.Equal(t, "connections in use", db.Stats().InUse, 0)
 		db.requireBalance(t, 0)
+
+		// A rejected request may carry a wrong token, which must not lock out the valid holders.
+		require.NoError(t, fences.Tx(t.Context(), olderHolder, doNothing))
+	})
+}
+
+// PostgreSQL must not commit the part of a transaction that precedes the savepoint if the rest has failed.
+func TestTxReportsAFailureThatTheFunctionIgnores(t *testing.T) {
+	forEachPostgresClient(t, func(t *testing.T, db database) {
+		fences := db.mustCreateFences(t)
+		err := fences.Tx(t.Context(), newerHolder, func(tx *sql.Tx) error {
+			require.NoError(t, deposit(tx))
+			_, _ = tx.Exec(insertDuplicate)
+			return nil
+		})
+		require.ErrorContains(t, err, "fence: commit")
+		require.NoError(t, fences.Tx(t.Context(), olderHolder, doNothing))
+		db.requireBalance(t, 0)
 	})
 }
 
@@ -219,7 +237,7 @@ func TestIdleTimeoutIsMentionedOnlyIfItIsAPossibleCause(t *testing.T) {
 		"bad connection": {server, short, driver.ErrBadConn, true},
 		"reset":          {server, short, &net.OpError{Op: "read", Err: syscall.ECONNRESET}, true},
 		"own timeout":    {server, short, &net.OpError{Op: "dial", Err: syscall.ETIMEDOUT}, false},
-		"other error":    {server, short, sql.ErrNoRows, false},
+		"other error":    {server, short, errors.New("shipping failed"), false},
 		"too early":      {server, time.Hour, driver.ErrBadConn, false},
 		"no timeout":     {server, 0, driver.ErrBadConn, false},
 		"other database": {file, short, driver.ErrBadConn, false},
