@@ -22,8 +22,9 @@ const (
 	maxIdleTimeout = math.MaxInt32 * time.Millisecond
 )
 
-// tableNamePattern matches the table names that are safe to put into the text of a statement.
-var tableNamePattern = regexp.MustCompile(`^([A-Za-z_]\w*\.)?[A-Za-z_]\w*$`)
+// tableNamePattern matches the table names that are safe to put into the text of a statement. A quoted schema must not
+// contain a backslash, with which MySQL could escape the closing quote.
+var tableNamePattern = regexp.MustCompile(`^(([A-Za-z_]\w*|"[^"\\\x00]+")\.)?[A-Za-z_]\w*$`)
 
 // Table is a database table that stores the highest fencing token of each lock name. One Table serves all names, and a
 // name's row is created on first use. It is safe for concurrent use, and does not need to be closed.
@@ -39,11 +40,11 @@ type Table struct {
 type Option func(*Table)
 
 // WithTable sets the name of the table, optionally with a schema as in "billing.fences". The default is
-// "redlock_fences". The name is not quoted, so it must not be a reserved word.
+// "redlock_fences". The name is not quoted, so it must not be a reserved word. On PostgreSQL, you can quote the schema
+// yourself, as in `"Tenant-1".fences`.
 //
-// On PostgreSQL, include the schema unless each search path has its own data, as with a schema per tenant. Otherwise,
-// a role that has its own schema gets a second table from [Table.Create], and its checks miss the tokens of other
-// roles. The same applies to MySQL connections with different default databases.
+// Include the schema if connections that write the same data have different default databases on MySQL, or search paths
+// without a common schema on PostgreSQL.
 //
 // A row is identified by the lock name alone, without the Locker's key prefix or namespace. Applications that share a
 // database but have different prefixes, namespaces or nodes must use separate tables, because their tokens are
@@ -105,11 +106,16 @@ func (t *Table) Schema() string {
 // Create creates the table if it does not exist. Any number of processes can call it concurrently, and on every
 // startup. If the table exists, Create needs only the SELECT privilege on it.
 //
-// On PostgreSQL, a name without a schema refers to the first schema of the search path, even if a later schema has a
-// table of that name. See [WithTable].
+// On PostgreSQL, Create returns [redlock.ErrConfig] if the name has no schema and is ambiguous, because roles with
+// different search paths could then use different tables. The error names the [WithTable] call to add. A name is
+// ambiguous if a later schema of the search path has the table, or if the table does not exist and the path has several
+// schemas of which the first is not public.
 func (t *Table) Create(ctx context.Context) error {
 	if t.db == nil {
 		return errNoDatabase
+	}
+	if err := t.checkSearchPath(ctx); err != nil {
+		return err
 	}
 	_, err := t.db.ExecContext(ctx, t.Schema())
 	if err != nil {
@@ -124,18 +130,9 @@ func (t *Table) Create(ctx context.Context) error {
 	return nil
 }
 
-// exists reports whether the table can be read in the schema where Create would put it. A table later in the search
-// path does not count, because it may store the unrelated tokens of another tenant.
+// exists reports whether the table can be read.
 func (t *Table) exists(ctx context.Context) bool {
-	name := t.name
-	if t.dialect == PostgreSQL && !strings.Contains(name, ".") {
-		var schema string
-		if err := t.db.QueryRowContext(ctx, "SELECT quote_ident(current_schema())").Scan(&schema); err != nil {
-			return false
-		}
-		name = schema + "." + name
-	}
-	_, err := t.db.ExecContext(ctx, "SELECT token FROM "+name+" WHERE 1 = 0")
+	_, err := t.db.ExecContext(ctx, "SELECT token FROM "+t.name+" WHERE 1 = 0")
 	return err == nil
 }
 

@@ -17,6 +17,7 @@ func TestNewRejectsInvalidSettings(t *testing.T) {
 		"use NAME or SCHEMA.NAME": {
 			fence.WithTable(""), fence.WithTable("fences; DROP TABLE account"), fence.WithTable("fences\n"),
 			fence.WithTable("1fences"), fence.WithTable("a.b.c"), fence.WithTable("fences."), fence.WithTable("zäune"),
+			fence.WithTable(`"a"; DROP TABLE account; --".fences`), fence.WithTable(`"a\".fences`), fence.WithTable(`"".fences`),
 		},
 		"use 1 ms to 24 days": {
 			fence.WithIdleTimeout(-time.Second), fence.WithIdleTimeout(10), fence.WithIdleTimeout(25 * 24 * time.Hour),

@@ -28,8 +28,7 @@ type application struct {
 }
 
 func (a *application) setUp(ctx context.Context, db *sql.DB) error {
-	// With a schema per tenant, fence.MySQL (also for MariaDB) or fence.SQLite, omit WithTable.
-	fences, err := fence.New(db, fence.PostgreSQL, fence.WithTable("public.redlock_fences"))
+	fences, err := fence.New(db, fence.PostgreSQL) // or fence.MySQL (also for MariaDB), or fence.SQLite
 	if err != nil {
 		return err
 	}
@@ -61,18 +60,6 @@ func TestTxExcerpts(t *testing.T) {
 	require.NoError(t, creditAccount(t.Context(), app.locker, app.fences))
 	db.requireBalance(t, 100)
 	require.ErrorIs(t, app.fences.Tx(t.Context(), fence.Remote("account/1", 1), deposit), fence.ErrStale)
-}
-
-// With the default search path, a role's own schema comes before public.
-func TestSetUpExcerptSharesTheTableBetweenRoles(t *testing.T) {
-	db := postgres.newDatabase(t)
-	var api, worker application
-	require.NoError(t, api.setUp(t.Context(), db.DB))
-	role := db.mustCreateRole(t, "redlock_fences")
-	db.mustExec(t, "CREATE SCHEMA AUTHORIZATION "+role)
-	require.NoError(t, worker.setUp(t.Context(), db.open(t, "user="+role).DB))
-	require.NoError(t, api.fences.Tx(t.Context(), newerHolder, doNothing))
-	require.ErrorIs(t, worker.fences.Tx(t.Context(), olderHolder, doNothing), fence.ErrStale)
 }
 
 // addUnderIdleTimeout changes the balance only if the transaction has the documented idle timeout.

@@ -131,24 +131,6 @@ func TestCreateSucceedsIfAnotherRoleWinsTheRace(t *testing.T) {
 	require.NoError(t, <-created)
 }
 
-// A tenant must not fall back to the table in public, even if it has no permission to create its own.
-func TestCreateIgnoresATableLaterInTheSearchPath(t *testing.T) {
-	db := postgres.newDatabase(t)
-	require.NoError(t, db.mustCreateFences(t).Tx(t.Context(), newerHolder, doNothing))
-	role := db.mustCreateRole(t, "redlock_fences")
-	db.mustExec(t, `CREATE SCHEMA "Tenant-1"`, `GRANT USAGE ON SCHEMA "Tenant-1" TO `+role)
-	tenant, err := fence.New(db.open(t, "user="+role, `search_path="Tenant-1",public`).DB, db.dialect)
-	require.NoError(t, err)
-	require.ErrorContains(t, tenant.Create(t.Context()), "permission denied for schema Tenant-1")
-
-	db.mustExec(t, `GRANT CREATE ON SCHEMA "Tenant-1" TO `+role)
-	require.NoError(t, tenant.Create(t.Context()))
-	require.NoError(t, tenant.Tx(t.Context(), olderHolder, doNothing))
-
-	db.mustExec(t, `REVOKE CREATE ON SCHEMA "Tenant-1" FROM `+role)
-	require.NoError(t, tenant.Create(t.Context()))
-}
-
 // The MariaDB server checks no privileges, so a read-only session stands in for a user that may not create tables.
 func TestCreateAcceptsAnExistingTableOnMariaDB(t *testing.T) {
 	db := mariaDB.newDatabase(t)
