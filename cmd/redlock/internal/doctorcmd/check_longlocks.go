@@ -100,6 +100,8 @@ func (r *fleetReport) checkLongLocks(fleet []*nodeReport) {
 		risk = "only if every node that stores it loses its copy. Restart nodes one at a time"
 	case first.Replicas > 0 || first.behindSentinel:
 		risk = "if the single node fails over before the lock is replicated. Use three nodes"
+	case first.replaySkipsWrites:
+		risk = "if the single node restarts, because it would skip writes in its append-only file"
 	case first.Persistence.summary() == "aof always":
 		level = note
 		risk = "only if the single node loses its disk or is flushed"

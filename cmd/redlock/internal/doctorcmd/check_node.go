@@ -35,6 +35,7 @@ func (r *fleetReport) checkNode(i int) {
 	r.checkPermissions(n)
 	r.checkWitness(n)
 	r.checkNetwork(n)
+	r.checkReplay(n)
 	if n.guardOff {
 		r.checkUnguardedNode(n)
 		return
@@ -233,6 +234,8 @@ func (r *fleetReport) checkPersistence(n *nodeReport) {
 	const quarantine = "A restarted node is quarantined regardless of its persistence settings"
 	persistence := n.Persistence.summary()
 	switch {
+	case n.replaySkipsWrites:
+		// The settings promise more than this server keeps, which checkReplay has reported.
 	case persistence == "none":
 		r.addFinding(note, n, "persistence is disabled, which is safe for locks with a TTL up to the MaxTTL. %s",
 			quarantine)

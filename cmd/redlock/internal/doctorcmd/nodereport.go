@@ -94,6 +94,12 @@ type nodeReport struct {
 	commandErrs []error
 	// refusesWrites is true if the node refuses even a write that needs no memory, as after a failed snapshot.
 	refusesWrites bool
+	// replaySkipsWrites is true if the server would skip the library's writes when it loads its append-only file.
+	replaySkipsWrites bool
+	// mayNotDryRun is true if replaySkipsWrites is unknown because the user lacks permission to run ACL DRYRUN.
+	mayNotDryRun bool
+	// replayProbeErr is any other reason why replaySkipsWrites is unknown.
+	replayProbeErr error
 	// restartDetectionErr says why the library would be unable to detect a restart of this node. It is nil if no such
 	// obstacle was found.
 	restartDetectionErr error

@@ -80,6 +80,7 @@ func (n *nodeReport) probePermissions(ctx context.Context, client *redis.Client,
 		return // The reason why this node cannot grant locks is known, and further errors would only repeat it.
 	}
 	n.probeScripts(ctx, client, fleetKey, keys)
+	n.probeReplay(ctx, client, lockKey, libraryKey)
 	switch {
 	case n.needsReplicas():
 		n.mayNotWait = redis.HasErrorPrefix(client.Do(ctx, "wait", 0, 1).Err(), "NOPERM")

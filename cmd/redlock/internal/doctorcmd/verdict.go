@@ -122,8 +122,9 @@ func (r *fleetReport) verdictOfNewFleet(fleet []*nodeReport) (verdict, string) {
 	if len(fleet) == 1 {
 		allNodesAre, haveLostData = "the node is", "has lost its data"
 	}
-	if r.hasVoters() && r.hasFinding(problem) {
-		// The library cannot detect an unsafe ?cluster_node_timeout=, so doctor must fail even before the first lock.
+	if r.hasFinding(problem) {
+		// The library cannot detect an unsafe ?cluster_node_timeout= or a restricted default user, so doctor must fail
+		// even before the first lock.
 		return verdictDegraded, fmt.Sprintf("%s uninitialized, and problems were found. Fix the "+
 			"problems before acquiring the first lock", allNodesAre)
 	}
