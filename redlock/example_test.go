@@ -258,6 +258,7 @@ func ExampleLocker_Semaphore() {
 			fmt.Println(err)
 			return
 		}
+		defer lock.Unlock(ctx)
 		held = append(held, lock)
 	}
 	fmt.Println("in use:", len(held))
@@ -270,6 +271,7 @@ func ExampleLocker_Semaphore() {
 		fmt.Println(err)
 		return
 	}
+	defer lock.Unlock(ctx)
 	fmt.Println("acquired:", lock.Name(), lock.Token() > held[2].Token())
 	// Output:
 	// in use: 3

@@ -280,7 +280,7 @@ func TestObserverMayCallClose(t *testing.T) {
 			}
 		}))
 		c.mustTryLockAndSleep(hourLease)
-		c.unlockWhenCancelled()
+		go redlock.ReleaseLocksOnClose(c.Locker)
 		closer.Store(c.Locker)
 		switch kind {
 		case redlock.AcquireEnded, redlock.RenewEnded:
@@ -315,6 +315,7 @@ func TestObserverMayCallCloseDuringAnAttempt(t *testing.T) {
 			}
 		}))
 		c.models[0].advanceTokenCounter(time.Hour)
+		go redlock.ReleaseLocksOnClose(c.Locker)
 		_ = c.acquireErr(tryLock)
 		c.assertNoError(closeErr)
 		c.assertErrorIs(c.acquireErr(tryLock), redlock.ErrClosed)

@@ -75,6 +75,7 @@ func TestBlockedLoggerHoldsUpNeitherRenewalsNorClose(t *testing.T) {
 		c.embedded.Node(1).Kill()
 		time.Sleep(2 * defaultTTL)
 		c.assertNoError(lock.Err())
+		c.unlockWhenCancelled()
 		c.resetStopwatch()
 		c.assertNoError(c.Close())
 		c.assertElapsedBetween(0, 20*ms)

@@ -122,6 +122,7 @@ type waitingApp struct {
 }
 
 func (app *waitingApp) close() {
+	go redlock.ReleaseLocksOnClose(app.locker)
 	err := app.locker.Close()
 	app.mu.Lock()
 	defer app.mu.Unlock()

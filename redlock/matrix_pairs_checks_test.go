@@ -174,8 +174,10 @@ func (fx *pairFixture) unlock(ctx context.Context, h *subjectHandle) error {
 	return err
 }
 
-// closeOwner closes the Locker of the handle. Close fails only if it cannot release a long lock, and then names it.
+// closeOwner closes the Locker of the handle, whose holders stop immediately. Close fails only if it cannot release a
+// long lock, and then names it.
 func (fx *pairFixture) closeOwner() error {
+	go redlock.ReleaseLocksOnClose(fx.owner)
 	err := fx.owner.Close()
 	if err == nil {
 		return nil

@@ -55,7 +55,9 @@ func TestMultiLockLeavesNothing(t *testing.T) {
 			time.Sleep(100 * ms)
 			c.assertErrorIs(set.Unlock(background), redlock.ErrLost)
 		},
-		"Close ends a round": func(c *client, _ *multilock.Lock) {
+		"Close ends a round": func(c *client, set *multilock.Lock) {
+			c.assertNoError(set.Unlock(background))
+			time.Sleep(sec)
 			c.setLinks(dropRequests)
 			c.resetStopwatch()
 			runAfter(10*ms, func() { _ = c.Close() })

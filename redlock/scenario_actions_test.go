@@ -157,6 +157,8 @@ func (s *scenarioRunner) readClientAction(step *scenario.Step, caller string) fu
 	case "proposes-tokens-ahead":
 		ahead := step.Duration()
 		return func() { c.ObserveToken(uint64(time.Now().Add(ahead).UnixMicro())) }
+	case "stops-on-close":
+		return func() { s.unlockWhenCancelled() }
 	case "stops-timers":
 		lock := s.handleOf(step, caller)
 		return func() { redlock.StopTimer(lock) }

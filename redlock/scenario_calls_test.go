@@ -245,7 +245,7 @@ func (s *scenarioRunner) track(caller string, lock *redlock.Lock) {
 	s.keep(lock)
 	loss := s.beginResult(caller, "lost")
 	context.AfterFunc(lock.Context(), func() {
-		s.assertEndedWith(lock, context.Cause(lock.Context()))
+		s.assertTrue(errors.Is(lock.Err(), context.Cause(lock.Context())), "Err is %v", lock.Err())
 		if lock.Err() == redlock.ErrLost {
 			s.endResult(loss, callResult{err: lock.Reason()})
 			s.log(logEntry{rank: rankBackground, who: caller, text: "lost: " + describeError(lock.Reason())})

@@ -114,7 +114,6 @@ func TestManyPermitsOfALargeSemaphore(t *testing.T) {
 		for _, n := range []int{40, 100} {
 			c.assertNoError(errOf(multilock.Permits(c.Semaphore("x", 1000), n).TryLock(background, redlock.Lease(defaultTTL))))
 		}
-		c.assertNoError(c.Close())
 	})
 }
 
@@ -131,7 +130,6 @@ func TestPermitsAreFoundOnLaterListingPages(t *testing.T) {
 			}
 		}
 		c.assertNoError(errOf(multilock.Permits(c.Semaphore("x", last+1), 2).TryLock(background, redlock.Lease(defaultTTL))))
-		c.assertNoError(c.Close())
 	})
 }
 

@@ -230,6 +230,7 @@ func TestMessagesAboutSlots(t *testing.T) {
 		time.Sleep(100 * ms)
 		c.assertEqual("it has made a round", c.broadcastCount(node.Acquire) > 0, r.startsRound)
 		lock := pending.waitForLock()
+		go redlock.ReleaseLocksOnClose(holder.Locker)
 		c.assertNoError(holder.Close())
 		c.unlockAndAssertClean(lock)
 	})

@@ -40,6 +40,12 @@ func (l *Lock) interrupt() {
 		l.mu.Unlock()
 		return
 	}
+	if l.expiredLocked() {
+		// The expiry timer is late, as after a suspension. The holder must learn that it has lost the lock.
+		l.mu.Unlock()
+		l.Lose(nil)
+		return
+	}
 	l.interruptedAt = l.now()
 	l.cancelContextsLocked()
 	onCancel := l.onCancel

@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/locker/bootclock"
 	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/multilock"
 	"github.com/quorumlock/redlock/node"
@@ -17,7 +18,7 @@ type clockWatchingNode struct {
 	onClockRead func()
 }
 
-func (n *clockWatchingNode) Suspended() int64 {
+func (n *clockWatchingNode) Suspended() bootclock.Asleep {
 	if n.onClockRead != nil {
 		n.onClockRead()
 	}
