@@ -60,7 +60,7 @@ func TestArgumentsBeyondTheirLimits(t *testing.T) {
 		{"list --nodes unix:///missing --node-timeout 2562047h", "no quorum"},
 		{"list --nodes unix:///missing --node-timeout=-1s", "must be positive"},
 		{"list --prefix " + longest + " --namespace " + longest, "no nodes"},
-		{"list --prefix p" + longest, "--prefix is too long: got 4097 bytes, the limit is 4096"},
+		{"list --prefix p" + longest, "the key prefix is too long: got 4097 bytes, the limit is 4096"},
 		{"list --namespace p" + longest, "the namespace is too long: got 4097 bytes, the limit is 4096"},
 		{"list --nodes unix:///missing?namespace=p" + longest, "the namespace is too long: got 4097 bytes"},
 	} {

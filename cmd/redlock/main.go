@@ -112,7 +112,7 @@ func parseAndRun(streams cli.Streams, args []string) int {
 		err = connect.ValidateNodeList(parsed)
 	}
 	if err == nil {
-		err = connect.CleanNamespace(parsed)
+		err = connect.CleanKeyFlags(parsed)
 	}
 	if err == nil {
 		err = connect.CheckLimits(parsed)

@@ -9,6 +9,7 @@ package connect
 import (
 	"cmp"
 	"fmt"
+	"os"
 	"time"
 
 	"github.com/quorumlock/redlock/groups"
@@ -32,7 +33,7 @@ const (
 type Flags struct {
 	Nodes       NodeList      `placeholder:"URL" env:"REDLOCK_NODES" group:"Connection" help:"URLs of all masters, comma-separated or as a JSON array. Accepts redis://user:password@host:6379/0, rediss:// (TLS), unix:///path, redis+sentinel://host:26379/NAME, redis+cluster://host:6379, and connection strings such as host:6380,password=…,ssl=True. Percent-encode passwords in URLs. Other users can read passwords on the command line, so prefer the environment variable."`
 	Namespace   string        `env:"REDLOCK_NAMESPACE" group:"Connection" help:"Prefix for all keys and channels, like the library's WithNamespace option (default: the ?namespace= parameter of the URLs)."`
-	Prefix      string        `group:"Connection" help:"Prefix for lock names, like the library's WithKeyPrefix option."`
+	Prefix      string        `env:"REDLOCK_PREFIX" group:"Connection" help:"Prefix for lock names, like the library's WithKeyPrefix option."`
 	NodeTimeout time.Duration `placeholder:"DUR" group:"Connection" help:"Timeout for a request to one node (default: 5% of the TTL, between 10ms and 250ms)."`
 	BestEffort  Switch        `env:"REDLOCK_BEST_EFFORT" group:"Connection" help:"Use best-effort mode, for locks that only prevent duplicate work. It accepts any server, including caches and proxies, and has no quarantine or fencing tokens. A restart, failover or eviction can let two clients hold the same lock. Equivalent to ?guard=best-effort in every URL."`
 	VerbatimFlag
@@ -74,6 +75,13 @@ func (f *Flags) Advise(subcommand string) string {
 	command := "redlock " + subcommand + keyspace.Namespace(f.Namespace).Flag()
 	if f.BestEffort {
 		command += " --best-effort"
+	}
+	// An empty flag has overridden the variable, which would apply again if the flag were left out.
+	if f.Namespace == "" && os.Getenv("REDLOCK_NAMESPACE") != "" {
+		command += " --namespace="
+	}
+	if f.Prefix == "" && os.Getenv("REDLOCK_PREFIX") != "" {
+		command += " --prefix="
 	}
 	return command
 }

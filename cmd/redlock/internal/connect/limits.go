@@ -23,7 +23,7 @@ func CheckLimits(selected *kong.Context) error {
 	keys := given.Keys()
 	var mistakes cli.Clauses
 	mistakes.AddIf(len(keys.Namespace) > maxPrefixBytes, "the namespace is too long: got %d bytes, the limit is %d", len(keys.Namespace), maxPrefixBytes)
-	mistakes.AddIf(len(keys.Prefix) > maxPrefixBytes, "--prefix is too long: got %d bytes, the limit is %d", len(keys.Prefix), maxPrefixBytes)
+	mistakes.AddIf(len(keys.Prefix) > maxPrefixBytes, "the key prefix is too long: got %d bytes, the limit is %d", len(keys.Prefix), maxPrefixBytes)
 	return mistakes.Err()
 }
 
