@@ -41,9 +41,8 @@ const (
 	// Inspect reads Key and is granted if the key exists. The reply includes Holder and Left. For a shared lock,
 	// Readers lists the values of up to 100 readers, or of all readers if Held is set.
 	Inspect Op = protocol.OpInspect
-	// Force deletes Key regardless of its value, and is granted if the key existed. It does not delete keys of a Redis
-	// type that locks do not use. If the All field contains values for Key, a node should delete only the listed
-	// values, so that a delayed request does not affect later holders.
+	// Force removes from Key the holders whose values the All field lists for Key, and is granted if it has removed any.
+	// It must leave any other value in place, which may belong to a later holder or be application data.
 	Force Op = protocol.OpForce
 	// Scan lists the lock keys that match the pattern in Other, and returns them in Keys. If the reply's State is More,
 	// repeat the request with Value set to the reply's Key.

@@ -70,7 +70,15 @@ func (l *Locker) Inspect(ctx context.Context, name string) (State, error) {
 // ForceUnlock first reads the current holders and then removes only those holders. If ownership changes between the two
 // steps, for example through Unlock or [Locker.Resume], the new holder keeps the lock. It is not an error if this
 // happens or if the lock is already free. If the nodes disagree about the holder, ForceUnlock waits up to 250 ms for
-// any acquisition in progress to finish. Keys of other Redis types are not locks and are never deleted.
+// any acquisition in progress to finish.
+//
+// ForceUnlock deletes only locks of this library, which it recognizes by their expiry and the format of their value. It
+// leaves application data and other libraries' locks in place. If they keep the lock from being free on a majority of
+// the nodes, it returns [ErrHeld] for a string, or [ErrWrongType] for a key of another type. To remove another library's
+// lock, pass the value that [Locker.Inspect] reports to [Locker.Release].
+//
+// An expiring string of exactly 38 base64url characters, optionally followed by a colon and any text, cannot be
+// distinguished from a lock. Use [WithKeyPrefix] to keep locks apart from such data.
 //
 // If some nodes that store the lock are unreachable, the previous holder may retain the lock, unless another client has
 // acquired it by the next renewal. Unreachable nodes also keep the key until it expires or the previous holder releases

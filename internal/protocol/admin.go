@@ -34,7 +34,7 @@ func InspectOf(req *Request) Inspect {
 type Force struct {
 	// Key is the key of the lock.
 	Key string
-	// Values, unless empty, are the only values to delete. A late copy of the request then leaves later holders alone.
+	// Values are the only values to delete, so that the request leaves later holders and application data alone.
 	Values []string
 }
 

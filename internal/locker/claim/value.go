@@ -6,6 +6,7 @@ import (
 	"encoding/base64"
 	"regexp"
 	"strings"
+	"time"
 
 	"github.com/quorumlock/redlock/internal/protocol"
 )
@@ -68,6 +69,12 @@ var valueFormat = regexp.MustCompile(`^[\w-]{11}~?[\w-]{27}(:|$)`)
 // HasValueFormat reports whether a key's content has the format of a holder's value. It checks the alphabet as well as
 // the length, because any other content may be application data, which must not be shown.
 func HasValueFormat(content string) bool { return valueFormat.MatchString(content) }
+
+// IsOwnContent reports whether this library has written the content of a key, whose remaining lifetime is left. Every
+// lock has an expiry, so a key without one is application data even if it resembles a lock.
+func IsOwnContent(content string, left time.Duration) bool {
+	return left >= 0 && (HasValueFormat(content) || protocol.IsMarker(content))
+}
 
 // MetaOf returns the Meta text of a value. It returns "" if the value has none, or was not made by this library.
 func MetaOf(value string) string {

@@ -117,7 +117,7 @@ func TestCatchUpFinishesTheForceUnlockOfAPlaceholder(t *testing.T) {
 	runWithModelNodes(t, func(t *testing.T, admin *Admin, nodes []*modelNode) {
 		leavePlaceholder(dailyJob, nodes...)
 		for _, n := range nodes[1:] {
-			n.execute(protocol.Force{Key: dailyJob}.Request())
+			n.execute(protocol.Force{Key: dailyJob, Values: []string{"ended"}}.Request())
 		}
 		nodes[0].restartWithData()
 		<-admin.CatchUp(0)

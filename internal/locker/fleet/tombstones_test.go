@@ -85,7 +85,7 @@ func TestTombstonesOfAForcedUnlockCountOnlyIfNoMajorityIsLeft(t *testing.T) {
 		runWithModelNodes(t, func(t *testing.T, admin *Admin, nodes []*modelNode) {
 			acquireLongLockOnAll(nodes)
 			for _, n := range nodes[1 : 1+forcedNodes] {
-				n.execute(protocol.Force{Key: "k"}.Request())
+				n.execute(protocol.Force{Key: "k", Values: []string{"holder"}}.Request())
 			}
 			nodes[0].restartWithData()
 			time.Sleep(quarantine)
@@ -100,7 +100,7 @@ func TestTombstonesOfAForcedUnlockCountOnlyIfNoMajorityIsLeft(t *testing.T) {
 func TestLockReleasedWhileAllNodesCatchUpStaysReleased(t *testing.T) {
 	for name, end := range map[string]node.Request{
 		"release":       protocol.Release{Key: "k", Value: "holder"}.Request(),
-		"forced unlock": protocol.Force{Key: "k"}.Request(),
+		"forced unlock": protocol.Force{Key: "k", Values: []string{"holder"}}.Request(),
 	} {
 		t.Run(name, func(t *testing.T) {
 			runWithModelNodes(t, func(t *testing.T, admin *Admin, nodes []*modelNode) {

@@ -3,6 +3,8 @@
 // An [Operation] first reads the holders of all its locks, and then deletes only those holders' values (R5). A lock can
 // pass to the next waiter at any time, and deleting that waiter's value would give the lock two live holders. The
 // steps are separate methods so that the command can ask for confirmation in between.
+//
+// A lock's name may be the key of an application's record, so an Operation deletes only values that this library wrote.
 package forceunlock
 
 import (
@@ -37,7 +39,7 @@ func New(group *broadcast.Group, names ...string) *Operation {
 func (o *Operation) Run(ctx context.Context) error {
 	readErr := o.ReadHolders(ctx)
 	deleteErr := o.DeleteHolders(ctx)
-	return cmp.Or(readErr, deleteErr)
+	return cmp.Or(readErr, deleteErr, o.BlockedError())
 }
 
 // ReadHolders records the current holders, and returns the first error. Calling it again retries only the locks that
@@ -53,6 +55,17 @@ func (o *Operation) Holders(position int) []string {
 		return nil
 	}
 	return slices.Sorted(maps.Keys(first.nodesByValue))
+}
+
+// BlockedError returns an ErrHeld if ReadHolders has found a lock that DeleteHolders cannot free, because too many nodes
+// store a value that this library did not write.
+func (o *Operation) BlockedError() error {
+	for _, t := range o.targets {
+		if t.blockedErr != nil {
+			return t.blockedErr
+		}
+	}
+	return nil
 }
 
 // DeleteHolders deletes the holders that ReadHolders has recorded, and returns the first error.

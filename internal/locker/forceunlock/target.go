@@ -23,13 +23,14 @@ type target struct {
 
 	// firstReading is nil until a quorum has reported the lock's holders.
 	firstReading *reading
-	// deletesAnyHolder is set for custom nodes that support Force but not Inspect, so that holders cannot be read.
-	deletesAnyHolder bool
+	// blockedErr is set if the first reading has found that foreign values keep the lock from being acquired.
+	blockedErr error
 	// deleted is true once any node has confirmed a deletion.
 	deleted bool
 }
 
-// reading records which nodes had which values in the key of a lock.
+// reading records which nodes had which values in the key of a lock. It omits foreign values, which this library did
+// not write, so that they are never deleted.
 type reading struct {
 	finishedAt   time.Time
 	votes        []quorum.Vote
@@ -39,12 +40,15 @@ type reading struct {
 func newReading(tally broadcast.Tally) *reading {
 	r := &reading{finishedAt: time.Now(), votes: tally.Votes, nodesByValue: make(map[string][]int)}
 	for i, reply := range tally.Replies {
-		if reply.Vote != quorum.Granted {
+		if reply.Vote != quorum.Granted || !claim.IsOwnContent(reply.Holder, reply.Left) {
 			continue
 		}
 		r.nodesByValue[reply.Holder] = append(r.nodesByValue[reply.Holder], i)
 		for _, reader := range reply.Readers {
-			r.nodesByValue[reader] = append(r.nodesByValue[reader], i)
+			// A barrier also lists the foreign value that it has displaced.
+			if claim.HasValueFormat(reader) {
+				r.nodesByValue[reader] = append(r.nodesByValue[reader], i)
+			}
 		}
 	}
 	return r
@@ -94,15 +98,11 @@ func (t *target) readHolders(ctx context.Context) error {
 		return errs.Detail(errs.ErrConfig, err)
 	}
 	tally, err := t.inspect(ctx)
-	hasCustomNodes := len(t.group.OwnedNodes) == 0
-	switch {
-	case err == nil:
-		t.firstReading = newReading(tally)
-	case hasCustomNodes && tally.FailedPermanently():
-		t.deletesAnyHolder = true
-	default:
+	if err != nil {
 		return err
 	}
+	t.firstReading = newReading(tally)
+	t.blockedErr = t.checkForeignValues(tally)
 	return nil
 }
 
@@ -111,8 +111,7 @@ func (t *target) deleteHolders(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// A request without values deletes any holder.
-	if len(holders) == 0 && !t.deletesAnyHolder {
+	if len(holders) == 0 {
 		return nil
 	}
 	force := protocol.Force{Key: t.key(), Values: withReplacements(holders)}

@@ -184,6 +184,8 @@ func (f *nodeFixture) parseRequest(words []string) protocol.Request {
 		copyPlaceholders := protocol.CopyPlaceholdersOf(&req)
 		copyPlaceholders.Placeholders = []protocol.LongLock{{Entry: protocol.Entry{Key: req.Key, Value: req.Value}, Left: req.TTL}}
 		req = copyPlaceholders.Request()
+	case protocol.OpForce:
+		req = protocol.Force{Key: req.Key, Values: strings.Split(req.Value, ",")}.Request()
 	case protocol.OpExtend:
 		extend := protocol.ExtendOf(&req)
 		extend.Placeholder = placeholder

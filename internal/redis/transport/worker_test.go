@@ -24,7 +24,7 @@ func TestManyBatchesInOrder(t *testing.T) {
 	for i := range 3*maxBatchSize + 1 {
 		f.run(fmt.Sprint("+ acquire k v", i, " -> granted"))
 		f.run(fmt.Sprint("+ inspect k -> granted holder=v", i))
-		f.run("+ force k -> granted")
+		f.run(fmt.Sprint("+ force k v", i, " -> granted"))
 	}
 	f.run("inspect k -> refused")
 }

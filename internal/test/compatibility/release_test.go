@@ -25,6 +25,7 @@ var checks = []check{
 	{"shares nodes with this tree", "", allTopologies, testSharing},
 	{"uses nodes that this tree has bootstrapped", "", allTopologies, testRollback},
 	{"this tree reads its stored data", "", allTopologies, testStoredData},
+	{"this tree force-unlocks its locks", "", []topology{threeMasters, namespace}, testForceUnlockOfStoredLocks},
 	{"this tree copies its long locks", "85c2d61", []topology{threeMasters, namespace, groupsOfMasters}, testStoredLongLock},
 	{"all nodes restart during a MinHold of this tree", "", []topology{threeMasters, namespace}, testRollingRestartDuringMinHold},
 	{"is not blocked by a MinHold of this tree", "", []topology{threeMasters}, testReleaseIsNotBlockedByMinHold},

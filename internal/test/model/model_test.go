@@ -273,7 +273,7 @@ func copyAfterRelease(r *rand.Rand, sender *node.Redis) {
 	}.Request()
 	end := protocol.Release{Key: lock.Key, Value: lock.Value}.Request()
 	if r.IntN(2) == 0 {
-		end = protocol.Force{Key: lock.Key}.Request()
+		end = protocol.Force{Key: lock.Key, Values: []string{lock.Value}}.Request()
 	}
 	for _, req := range []node.Request{copyLock, end, copyLock, protocol.ReadLongLocks{}.Request()} {
 		sender.Send(req, func(node.Reply) {})
@@ -297,7 +297,7 @@ func listAndCopyPlaceholder(r *rand.Rand, sender *node.Redis) {
 		Locks:      []protocol.LongLock{{Entry: node.Entry{Key: "k0", Value: randomValue(r)}, Left: left}},
 	}.Request()
 	list := protocol.Extend{Key: "k0", Value: placeholder.Value, TTL: left, Placeholder: true}.Request()
-	force := protocol.Force{Key: "k0"}.Request()
+	force := forceCommonValues("k0")
 	for _, req := range []node.Request{
 		protocol.Acquire{Key: "k0", Value: placeholder.Value, TTL: 1995 * time.Millisecond}.Request(),
 		[]node.Request{list, copyPlaceholder}[r.IntN(2)],
@@ -316,7 +316,7 @@ func resumeTwice(r *rand.Rand, sender *node.Redis) {
 	prefix := lockerIDs[0] + []string{"v", protocol.ReaderMark}[r.IntN(2)]
 	old, first, second, third := prefix+"old", prefix+"first", prefix+"second", prefix+"third"
 	for _, req := range []node.Request{
-		{Op: node.Force},
+		forceCommonValues("k0"),
 		{Op: node.Acquire, Value: old},
 		{Op: node.Resume, Value: first, Other: old},
 		{Op: []node.Op{node.Release, node.Inspect}[r.IntN(2)], Value: old},
@@ -389,11 +389,11 @@ func randomRequest(r *rand.Rand, guard bool) node.Request {
 	case 11:
 		req = protocol.Inspect{Key: req.Key, ListsAll: req.TTL > time.Second}.Request()
 	case 12:
-		force := protocol.Force{Key: req.Key}
 		if req.TTL > time.Second {
-			force.Values = []string{req.Value}
+			req = protocol.Force{Key: req.Key, Values: []string{req.Value}}.Request()
+		} else {
+			req = forceCommonValues(req.Key)
 		}
-		req = force.Request()
 	case 13:
 		req = node.Request{Op: node.Mark}
 	case 14:
@@ -448,6 +448,17 @@ func randomRequest(r *rand.Rand, guard bool) node.Request {
 // randomValue returns a reader's or a writer's value with equal probability.
 func randomValue(r *rand.Rand) string {
 	return lockerIDs[r.IntN(6)/5] + []string{"v", protocol.ReaderMark}[r.IntN(2)] + fmt.Sprint(r.IntN(3))
+}
+
+// forceCommonValues returns a Force that names every value of randomValue and resumeTwice, so it usually frees the key.
+func forceCommonValues(key string) node.Request {
+	force := protocol.Force{Key: key}
+	for _, id := range lockerIDs {
+		for _, suffix := range []string{"0", "1", "2", "old", "first", "second", "third"} {
+			force.Values = append(force.Values, id+"v"+suffix, id+protocol.ReaderMark+suffix)
+		}
+	}
+	return force.Request()
 }
 
 // randomValueOfSameKind returns a value that differs from other, and is a reader's value exactly if other is.

@@ -15,12 +15,12 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// checkPrefixAdvice is for a user who may have omitted --prefix, and so has named the wrong key.
-const checkPrefixAdvice = "if your application uses a key prefix, pass it with --prefix"
+// CheckPrefixAdvice is for a user who may have omitted --prefix, and so has named the wrong key.
+const CheckPrefixAdvice = "if your application uses a key prefix, pass it with --prefix"
 
 const (
 	wrongTypeAdvice = "the key has another Redis type, so it is application data or a lock of another library, " +
-		"such as Symfony or Redisson; " + checkPrefixAdvice
+		"such as Symfony or Redisson; " + CheckPrefixAdvice
 	deniedKeyAdvice = "the ACL denies access to a key: check that --prefix and --namespace match the key patterns of the ACL user"
 )
 

@@ -40,7 +40,7 @@ func (in Inspector) Inspect(name string, permits *int) (cli.Report, error) {
 		return in.inspectSemaphore(name, *permits)
 	}
 	lock, err := in.InspectLock(name)
-	if err == nil && lock.DistinctValues == 0 {
+	if err == nil && !lock.HasOwnValue {
 		// No node has a lock of this name, so the name may be that of a semaphore of unknown size.
 		for _, slot := range in.findSlots(name) {
 			if slot.Held {

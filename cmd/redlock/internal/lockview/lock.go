@@ -59,6 +59,8 @@ type Lock struct {
 	Failures Failures `json:"-"`
 	// HasForeignValue is true if any node has a value that this library did not write.
 	HasForeignValue bool `json:"-"`
+	// HasOwnValue is true if any node has a value that this library wrote.
+	HasOwnValue bool `json:"-"`
 	// DistinctValues is the number of different values that the nodes have for the name.
 	DistinctValues int `json:"-"`
 }
@@ -106,6 +108,7 @@ func (in Inspector) newLock(state redlock.State, counts []tokenAndWaiterCounts) 
 		State:    state,
 
 		HasForeignValue: hasForeignValue(state),
+		HasOwnValue:     hasOwnValue(state),
 	}
 	if state.Held && len(state.Readers) == 0 {
 		lock.Value = values.format(state.Value, state.Left)
@@ -153,9 +156,14 @@ func (l *Lock) isHeldOn(reply redlock.NodeState) bool {
 // HasForeignReaders reports whether readers of another namespace share the lock. Their values are not known here.
 func (l *Lock) HasForeignReaders() bool { return protocol.IsReadersMarker(l.State.Value) }
 
+// IsHeldByForeignValue reports whether a majority of the nodes store the same value, and this library did not write it.
+func (l *Lock) IsHeldByForeignValue() bool {
+	return l.Held && len(l.Readers) == 0 && isForeign(l.State.Value, l.State.Left)
+}
+
 // foreignValueNote follows a table with a value that this library did not write.
 const foreignValueNote = "a foreign value is application data or a lock of another library, " +
-	"and only redlock inspect --values shows it; " + checkPrefixAdvice
+	"and only redlock inspect --values shows it; " + CheckPrefixAdvice
 
 // Print prints a headline, a table with a row for each node, and how far the nodes agree.
 func (l *Lock) Print(page *display.Page) {
@@ -214,7 +222,7 @@ func (l *Lock) headline() string {
 		return "is shared by " + DescribeReaders(l.State.Readers) + howLong
 	case l.HasForeignReaders():
 		return "is held by readers in another namespace" + howLong
-	case l.Held && isForeign(l.State.Value, l.State.Left):
+	case l.IsHeldByForeignValue():
 		return "is blocked by a foreign value" + howLong
 	case strings.HasPrefix(l.State.Value, protocol.BarrierMarker):
 		return "is blocked because several long locks were restored to the same key" + howLong

@@ -17,16 +17,19 @@ const shownValueLength = 8
 
 // isForeign reports whether a key has content that this library did not write. left is the key's remaining lifetime.
 func isForeign(value string, left time.Duration) bool {
-	if value == "" {
-		return left != 0 // A missing key has no lifetime, whereas a key that stores the empty string has one.
-	}
-	hasOwnFormat := claim.HasValueFormat(value) || protocol.IsMarker(value)
-	return left < 0 || !hasOwnFormat
+	// A missing key has no lifetime, whereas a key that stores the empty string has one.
+	isMissing := value == "" && left == 0
+	return !isMissing && !claim.IsOwnContent(value, left)
 }
 
 // hasForeignValue reports whether any node has content that this library did not write.
 func hasForeignValue(state redlock.State) bool {
 	return slices.ContainsFunc(state.Nodes, func(n redlock.NodeState) bool { return isForeign(n.Value, n.Left) })
+}
+
+// hasOwnValue reports whether any node has content that this library wrote.
+func hasOwnValue(state redlock.State) bool {
+	return slices.ContainsFunc(state.Nodes, func(n redlock.NodeState) bool { return claim.IsOwnContent(n.Value, n.Left) })
 }
 
 // valueFormatter turns the values of one lock into text that may be printed.

@@ -14,32 +14,29 @@ import (
 // inspectAgainAdvice ends a message about an uncertain result.
 const inspectAgainAdvice = "; verify with redlock inspect"
 
+// foreignValueNote follows the outcome if any node has a value that this library did not write.
+const foreignValueNote = "a value that this library did not write was left in place, and redlock inspect shows where; " +
+	lockview.CheckPrefixAdvice
+
+// twoHoldersWarning precedes the confirmation prompt.
+const twoHoldersWarning = "If the holder is still running, two clients may hold the lock until the holder detects the loss."
+
 // describeIfFree reports whether the lock or semaphore is free, so that there is nothing to delete. It also
 // returns the message to print in that case.
 func describeIfFree(state cli.Report) (text string, free bool) {
 	if lock, isLock := state.(*lockview.Lock); isLock {
-		text = "the lock is not held"
-		if lock.HasForeignValue { // DistinctValues counts every foreign value except the empty string.
-			text = "the key stores an empty string, which is not a lock and may be application data"
-		}
-		return text, lock.DistinctValues == 0 && len(lock.Failures) == 0
+		return "the lock is not held", !lock.Held && !lock.HasOwnValue && len(lock.Failures) == 0
 	}
 	semaphore := state.(*lockview.Semaphore)
 	inUse := slices.ContainsFunc(semaphore.Slots, func(slot lockview.Slot) bool { return slot.Held || slot.MayBeHeld })
 	return fmt.Sprintf("0 of %s held", display.Plural(semaphore.Permits, "permit")), semaphore.MajorityAnswered && !inUse
 }
 
-// describeRisk returns the warning that precedes the confirmation prompt.
-func describeRisk(state cli.Report) string {
-	const (
-		twoHolders = "If the holder is still running, two clients may hold the lock until the holder detects the loss."
-		dataLoss   = "WARNING: this library did not write the key. It may be application data,\n" +
-			"and deleting it cannot be undone. Check --prefix before you confirm.\n"
-	)
-	if hasForeignValue(state) {
-		return dataLoss + twoHolders
+func hasOwnValue(state cli.Report) bool {
+	if lock, isLock := state.(*lockview.Lock); isLock {
+		return lock.HasOwnValue
 	}
-	return twoHolders
+	return state.(*lockview.Semaphore).HasOwnValue
 }
 
 func hasForeignValue(state cli.Report) bool {
@@ -56,31 +53,31 @@ func describeDeletion(operation *forceunlock.Operation, before, after cli.Report
 	if !isLock {
 		return describePermitDeletion(operation, before.(*lockview.Semaphore), after.(*lockview.Semaphore))
 	}
-	if lock.DistinctValues > 0 && !operation.Deleted(0) {
+	if (lock.Held || lock.HasOwnValue) && !operation.Deleted(0) {
 		return "nothing was deleted: the lock expired, was released or was acquired by another client in the meantime" + inspectAgainAdvice
 	}
 	return describeLockDeletion(lock, after.(*lockview.Lock))
 }
 
 func describeLockDeletion(before, after *lockview.Lock) string {
+	if before.IsHeldByForeignValue() {
+		return "deleted a stale value of this library from a minority of the nodes"
+	}
 	text := "deleted"
 	switch {
 	case after.Held && haveHolderInCommon(before.State, after.State):
 		text = "deleted, but the holder's renewal restored it: check with redlock inspect and retry"
 	case after.Held:
 		text = "deleted, and already acquired by another client"
-	case len(after.Failures) > 0 && before.DistinctValues == 0:
+	case len(after.Failures) > 0 && !before.HasOwnValue:
 		text = "not held on the nodes that could be read, but " + after.Failures.Describe() + inspectAgainAdvice
 	case len(after.Failures) > 0:
 		text = "deleted, but " + after.Failures.Describe() + ", so the holder may restore the lock" +
 			inspectAgainAdvice
 	}
-	switch {
-	case before.Held && before.Left > 0:
+	if before.Held {
 		text += "; if the previous holder is still running, it may keep using the lock for another " + lockview.TimeLeft(before.Left) +
 			", so two clients may hold it until then"
-	case before.Held:
-		text += "; the lock had no expiry, so the previous holder may keep using it indefinitely"
 	}
 	return text
 }

@@ -1,5 +1,5 @@
 // Package unlockcmd implements "redlock unlock", which deletes a lock or all permits of a semaphore,
-// whoever holds them.
+// whoever holds them. It deletes a value that this library did not write only if --value names it.
 //
 // The subcommand records the holders, inspects the lock, asks for confirmation, deletes the recorded holders, and
 // inspects the lock again. From the two inspections it tells the user whether the deletion has lasted, and for how long
@@ -24,15 +24,16 @@ import (
 
 // Command holds the argument and the flags of "redlock unlock".
 type Command struct {
-	Name    string `arg:"" help:"Lock or semaphore name."`
-	Permits *int   `placeholder:"N" group:"Unlock" help:"Delete all permits of a semaphore that has N permits."`
-	Force   bool   `group:"Unlock" help:"Skip the confirmation prompt."`
+	Name    string  `arg:"" help:"Lock or semaphore name."`
+	Permits *int    `placeholder:"N" group:"Unlock" xor:"target" help:"Delete all permits of a semaphore that has N permits."`
+	Value   *string `group:"Unlock" xor:"target" help:"Delete the key only where it stores exactly this value, without a prompt. Use it for another library's lock."`
+	Force   bool    `group:"Unlock" help:"Skip the confirmation prompt."`
 	connect.Flags
 }
 
 // Run deletes the lock and returns the exit status.
 func (c *Command) Run(streams cli.Streams) int {
-	if !c.Force && !display.IsTerminal(os.Stdin) {
+	if !c.Force && c.Value == nil && !display.IsTerminal(os.Stdin) {
 		return streams.Failf(cli.ExitUsage,
 			"redlock: cannot prompt for confirmation because standard input is not a terminal: use --force to delete the lock")
 	}
@@ -42,6 +43,9 @@ func (c *Command) Run(streams cli.Streams) int {
 	}
 	defer lockers.Close()
 	inspector := lockview.Inspector{Lockers: lockers, Flags: &c.Flags}
+	if c.Value != nil {
+		return c.releaseByValue(streams, inspector)
+	}
 	operation, err := c.newOperation(inspector)
 	if err != nil {
 		return streams.Fail(err)
@@ -75,8 +79,12 @@ func (c *Command) Run(streams cli.Streams) int {
 			"redlock: %s is a semaphore with %s held: use --permits N to delete all of its permits",
 			c.Name, display.Plural(lock.PermitsHeld, "permit"))
 	}
+	blockedErr := operation.BlockedError()
+	if blockedErr != nil && !hasOwnValue(before) {
+		return streams.Failf(cli.ExitFailure, "%v", blockedErr)
+	}
 	if text, free := describeIfFree(before); free {
-		fmt.Fprintf(streams.Stdout, "%s: %s; nothing to delete\n", display.Printable(c.Name), text)
+		c.printResult(streams, before, text+"; nothing to delete")
 		lockview.NoteIfPattern(display.NewPage(streams.Stdout), c.Name)
 		return cli.ExitOK
 	}
@@ -88,14 +96,25 @@ func (c *Command) Run(streams cli.Streams) int {
 		return lockview.Fail(streams, err)
 	}
 	after, _ := inspector.Inspect(c.Name, c.Permits)
-	fmt.Fprintf(streams.Stdout, "%s: %s\n", display.Printable(c.Name), describeDeletion(operation, before, after))
+	c.printResult(streams, before, describeDeletion(operation, before, after))
+	if blockedErr != nil {
+		return streams.Failf(cli.ExitFailure, "%v", blockedErr)
+	}
 	return cli.ExitOK
+}
+
+// printResult prints the outcome, and mentions any foreign value, because it suggests that --prefix is missing.
+func (c *Command) printResult(streams cli.Streams, before cli.Report, outcome string) {
+	fmt.Fprintf(streams.Stdout, "%s: %s\n", display.Printable(c.Name), outcome)
+	if hasForeignValue(before) {
+		display.NewPage(streams.Stdout).Note(foreignValueNote)
+	}
 }
 
 // confirm shows the lock and asks the user whether to delete it. Only typing the lock's name counts as yes.
 func (c *Command) confirm(streams cli.Streams, state cli.Report) bool {
 	state.Print(display.NewPage(streams.Stdout))
-	fmt.Fprintf(streams.Stderr, "\n%s\nType the lock name to confirm deletion: ", describeRisk(state))
+	fmt.Fprintf(streams.Stderr, "\n%s\nType the lock name to confirm deletion: ", twoHoldersWarning)
 	answer, _ := bufio.NewReader(os.Stdin).ReadString('\n')
 	return strings.TrimSpace(answer) == strings.TrimSpace(c.Name)
 }

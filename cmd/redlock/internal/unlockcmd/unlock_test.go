@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 
@@ -17,6 +18,9 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
+
+// permitValue has the format of the values that the library writes.
+const permitValue = "0123456789a0123456789a0123456789a01234"
 
 // One of two nodes is unreachable. Unlocking the largest semaphore must give up early instead of sending a command for
 // each permit.
@@ -44,7 +48,7 @@ func TestSemaphoreIsRecognisedOnNodesThatComeBack(t *testing.T) {
 	redlocktest.RequireServer(t)
 	fleet := redlocktest.New(t, 1, redlocktest.Processes(), redlocktest.Tapped())
 	node := fleet.Node(0)
-	require.NoError(t, node.Client().Set(t.Context(), "{a}:permit:0", "holder", 0).Err())
+	require.NoError(t, node.Client().Set(t.Context(), "{a}:permit:0", permitValue, time.Hour).Err())
 	// Requests for the lock fail until unlock reads the epoch, which it does after the first inspection.
 	node.Tap(func(command redlocktest.Command) redlocktest.Action {
 		if slices.Equal(command.Args(), []string{"get", keyspace.Epoch}) {
@@ -68,7 +72,7 @@ func TestPermitIsDeletedAlthoughAnotherSlotCannotBeRead(t *testing.T) {
 	redlocktest.RequireServer(t)
 	fleet := redlocktest.New(t, 1, redlocktest.Processes())
 	server := fleet.Node(0).Client()
-	require.NoError(t, server.Set(t.Context(), "{a}:permit:0", "holder", 0).Err())
+	require.NoError(t, server.Set(t.Context(), "{a}:permit:0", permitValue, time.Hour).Err())
 	require.NoError(t, server.HSet(t.Context(), "{a}:permit:2", "not", "a permit").Err())
 	c := Command{Name: "{a}", Permits: new(3), Force: true}
 	c.Nodes = fleet.URLs()

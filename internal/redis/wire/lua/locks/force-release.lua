@@ -2,7 +2,7 @@
 -- of those holders and the first waiter get a message.
 --
 -- KEYS[1]     the key of the lock
--- ARGV[1…]    the values to delete, so that a late request spares later holders; none for any value
+-- ARGV[1…]    the values to delete, so that later holders and application data are spared
 -- Result      1 if anything was deleted, else 0
 
 local key = KEYS[1]
@@ -21,7 +21,7 @@ for _, value in ipairs(ARGV) do
 end
 local forced = {}
 for _, value in ipairs(holders) do
-  if #ARGV == 0 or is_named[value] then
+  if is_named[value] then
     table.insert(forced, value)
   end
 end
@@ -29,8 +29,10 @@ end
 local frees_key = #forced == #holders
 if frees_key then
   redis.call('DEL', key)
-  -- An exclusive lock has no set, and a command that names a missing key fails while its hash slot moves.
-  redis.pcall('DEL', readers_key(key))
+  if holds_set(holder) then
+    -- The set may have expired, and a command that names a missing key fails while its hash slot moves.
+    redis.pcall('DEL', readers_key(key))
+  end
 elseif #forced == 0 then
   return 0
 else
