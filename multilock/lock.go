@@ -30,7 +30,12 @@ func (lock *Lock) Err() error {
 	if lock.isZero() {
 		return redlock.ErrNotHeld
 	}
-	return lock.expireIfDue()
+	err := lock.expireIfDue()
+	if err == redlock.ErrClosed {
+		// The member that Close has interrupted may have been released or lost since.
+		return lock.handles[slices.Index(lock.lifetime.locks, lock.lifetime.endedByLock)].Err()
+	}
+	return err
 }
 
 // Reason is like [Lock.Err], but also reports which member was lost first and why. See [redlock.Lock.Reason].

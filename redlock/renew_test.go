@@ -139,11 +139,12 @@ func TestManyLocks(t *testing.T) {
 			c.assertTrue(runtime.NumGoroutine()-before < 100, "%d goroutines more", runtime.NumGoroutine()-before)
 		}
 		c.assertEqual("locks and renewals", []int{c.HeldLockCount(), c.requestCount(node.Extend)}, []int{n, 5 * n})
+		c.unlockWhenCancelled()
 		c.assertNoError(c.Close())
 		c.assertNoOwnKeys()
 		c.assertLockerIdle()
 		for _, lock := range c.acquired {
-			c.assertEndedWith(lock, redlock.ErrClosed)
+			c.assertErrorIs(lock.Err(), redlock.ErrReleased, redlock.ErrClosed)
 		}
 		c.assertNoRequestsFor(time.Minute)
 	})

@@ -44,6 +44,7 @@ func TestNothingIsLeftOfAWaiter(t *testing.T) {
 				if end == context.Canceled {
 					w.cancel()
 				} else if end == redlock.ErrClosed {
+					go redlock.ReleaseLocksOnClose(c.Locker)
 					c.assertNoError(c.Close())
 				}
 				err := w.waitForResult()
