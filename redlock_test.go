@@ -281,6 +281,23 @@ func TestLossIsSignalledInTime(t *testing.T) {
 	}
 }
 
+// Close asks the holder to stop, but only Unlock frees the lock.
+func TestCloseWaitsForUnlock(t *testing.T) {
+	_, open := startFleet(t)
+	locker := open()
+	lock, err := locker.Lock(ctx, "deploy")
+	require.NoError(t, err)
+	deadline, cancel := context.WithTimeout(ctx, hangTimeout)
+	defer cancel()
+	closed := make(chan error)
+	go func() { closed <- locker.Shutdown(deadline) }()
+	<-lock.Context().Done()
+	_, err = open().TryLock(ctx, "deploy")
+	require.ErrorIs(t, err, redlock.ErrHeld)
+	require.NoError(t, lock.Unlock(ctx))
+	require.NoError(t, <-closed)
+}
+
 // Waiters are notified when the lock is released, and Fair serves them in arrival order.
 func TestWaitersAreServedInOrder(t *testing.T) {
 	fleet, open := startFleet(t)

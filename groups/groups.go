@@ -208,11 +208,11 @@ func (g *Groups) SetMaxTTL(ctx context.Context, maxTTL time.Duration) (changed b
 	return changed, err
 }
 
-// Close calls [redlock.Locker.Close] on all groups concurrently. Locks that could not be released are reported in a
+// Close calls [redlock.Locker.Close] on all groups concurrently. Locks that were not released are reported in a
 // single [*redlock.UnreleasedError].
 func (g *Groups) Close() error { return g.shutDownAll((*redlock.Locker).Close) }
 
-// Shutdown calls [redlock.Locker.Shutdown] on all groups concurrently. Locks that could not be released are reported in
+// Shutdown calls [redlock.Locker.Shutdown] on all groups concurrently. Locks that were not released are reported in
 // a single [*redlock.UnreleasedError].
 func (g *Groups) Shutdown(ctx context.Context) error {
 	return g.shutDownAll(func(locker *redlock.Locker) error { return locker.Shutdown(ctx) })

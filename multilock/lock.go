@@ -162,6 +162,7 @@ func (lock *Lock) joinErrors(results []error) error {
 //   - [redlock.ErrLost] if the multi-lock was lost before the call, meaning that another client may have held one of
 //     its locks.
 //   - [redlock.ErrReleased] if the multi-lock has already been released.
+//   - [redlock.ErrClosed] if a member's Locker has stopped waiting for Unlock, and left that member to expire.
 //   - [redlock.ErrNotHeld] if lock is nil or a zero value.
 //   - Otherwise, the joined errors of the members that could not be released.
 func (lock *Lock) Unlock(ctx context.Context) error {

@@ -37,7 +37,7 @@ func (l *Locker) Release(ctx context.Context, name, value string) error {
 // of keeping the [Lock]. Use the value returned by [Lock.Detach], or the [Lock.Value] of a [Lease].
 //
 // Unlike [Locker.Resume], Extend preserves the value and the fencing token, so any process can call it any number of
-// times. It does not start automatic renewal or register the lock for release by Close.
+// times. It does not start automatic renewal.
 //
 // Extend never shortens a lock, and does not recreate a lock that has expired or been released. For this reason, Extend
 // restores a missing key on a node only if this Locker holds the Lock. See [Lease] for the risks of durations above
@@ -61,11 +61,8 @@ func (l *Locker) Release(ctx context.Context, name, value string) error {
 //
 // If the lock was acquired with [Lease] and has not been detached, the original Lock is unaware of extensions made
 // through other Lockers. The keys are therefore left on the nodes when the original Lock expires. The original Lock
-// releases them only in these cases:
-//
-//   - [Lock.Unlock] is called, at any time.
-//   - The Locker that acquired the lock is closed before [Lock.Until].
-//   - The original Lock expires after a failed call to [Lock.Extend] or [Lock.ExtendFor].
+// releases them only if [Lock.Unlock] is called, or if it expires after a failed call to [Lock.Extend] or
+// [Lock.ExtendFor].
 func (l *Locker) Extend(ctx context.Context, name, value string, ttl time.Duration) (until time.Time, err error) {
 	defer runtime.KeepAlive(l)
 	return l.acquirer().Extend(ctx, strings.Clone(name), strings.Clone(value), ttl)

@@ -14,13 +14,13 @@ import (
 // lock is lost or released, in which case its Err method returns context.Canceled and context.Cause reports the reason.
 // fn must return when its context is cancelled. Cancelling ctx does not release the lock until fn has returned.
 //
-// Do normally returns the error from fn. There are two exceptions, both of which mean that another client may have held
-// the lock before fn finished:
+// Do normally returns the error from fn. There are two exceptions:
 //
 //   - If the lock was lost before fn returned, Do returns [Lock.Reason], which matches [ErrLost]. It is joined with the
 //     error from fn, unless fn returned nil or just its context's error. The result does not match context.Canceled, so
 //     a lost lock cannot be mistaken for a cancelled request.
-//   - If [Locker.Close] released the lock, Do returns the error from fn joined with [ErrClosed].
+//   - If the Locker began to close before fn returned, Do returns the error from fn joined with [ErrClosed], because fn
+//     may have stopped early.
 //
 // If fn acquires another lock, [ErrHeld] or [ErrNoQuorum] may come from that nested call, after part of fn has run.
 // Two calls deadlock if each holds the lock that the other waits for, because renewal keeps both locks alive. To avoid

@@ -33,14 +33,14 @@ var (
 	// ErrLost indicates that a previously held lock is no longer valid, because it expired or too few nodes still store
 	// its value. Another client may now hold the lock.
 	ErrLost = errs.ErrLost
-	// ErrReleased indicates that the lock was released by Unlock or Close.
+	// ErrReleased indicates that the lock was released or detached.
 	ErrReleased = errs.ErrReleased
 	// ErrNotHeld indicates that a method was called on a nil or zero-value Lock.
 	ErrNotHeld = errs.ErrNotHeld
-	// ErrClosed indicates that the Locker has been closed.
+	// ErrClosed indicates that the Locker is closing or has been closed.
 	ErrClosed = errs.ErrClosed
-	// ErrUnreleased indicates that some locks could not be released and may remain on the nodes until they expire. The
-	// error is an [*UnreleasedError], which lists the lock names.
+	// ErrUnreleased indicates that some locks were not unlocked or could not be released, and may remain on the nodes
+	// until they expire. The error is an [*UnreleasedError], which lists the lock names.
 	ErrUnreleased = errs.ErrUnreleased
 	// ErrDuplicateNode indicates that the same server is listed twice, which would give it two votes.
 	ErrDuplicateNode = errs.ErrDuplicateNode
@@ -73,12 +73,12 @@ func (e *NodeError) Is(target error) bool {
 
 func newNodeError(addr string, err error) error { return &NodeError{Node: addr, Err: err} }
 
-// UnreleasedError lists the locks that a Locker failed to release. It matches [ErrUnreleased].
+// UnreleasedError lists the locks that a Locker has not released. It matches [ErrUnreleased].
 type UnreleasedError struct {
 	// Names contains the sorted lock names, without the key prefix. Semaphore permits are listed by slot name, such as
 	// "pool:{pool}:permit:3". Any of these names can be passed to [Locker.Inspect] or [Locker.ForceUnlock].
 	Names []string
-	// Err contains a [NodeError] for each node that did not confirm a release.
+	// Err contains the reasons, including a [NodeError] for each node that did not confirm a release.
 	Err error
 }
 

@@ -43,11 +43,11 @@ const (
 	// LockLost is emitted when a lock expires or its value is missing from the nodes. Err is the result of
 	// [Lock.Reason].
 	LockLost EventKind = event.LockLost
-	// LockDetached is emitted when [Lock.Detach] gives up ownership of a lock, leaving its keys on the nodes.
+	// LockDetached is emitted when the Locker gives up a lock but leaves its keys on the nodes: after [Lock.Detach], or
+	// when [Locker.Close] stops waiting for Unlock. Err matches ErrClosed if Close reports the lock as unreleased.
 	LockDetached EventKind = event.LockDetached
-	// ReleaseEnded is emitted when Unlock returns. Err is its result and Duration is its latency. If the lock was
-	// released by Close, Err is ErrClosed, Duration is 0, and the nodes may not have confirmed the release yet. The
-	// event is also emitted when a multi-lock that spans several Lockers (multilock.Join) rolls back a failed attempt.
+	// ReleaseEnded is emitted when Unlock returns. Err is its result and Duration is its latency. The event is also
+	// emitted when a multi-lock that spans several Lockers (multilock.Join) rolls back a failed attempt.
 	ReleaseEnded EventKind = event.ReleaseEnded
 )
 

@@ -48,9 +48,11 @@ func (lock *Lock) Context() context.Context {
 	return lock.handle().Context()
 }
 
-// Err returns nil while the lock is held, and [ErrLost] or [ErrReleased] afterwards. If the lock was released by Close,
-// the error matches both ErrReleased and [ErrClosed]. Err checks the local clock and performs no I/O. Call it before
-// each operation that requires the lock.
+// Err returns nil while the lock is held, and [ErrLost] or [ErrReleased] afterwards. It checks the local clock and
+// performs no I/O. Call it before each operation that requires the lock.
+//
+// Err returns [ErrClosed] as soon as the Locker begins to close, and so do Extend, Downgrade and Detach. The holder
+// should then stop and call Unlock. Afterwards, the error matches both ErrReleased and ErrClosed.
 func (lock *Lock) Err() error {
 	return lock.handle().Err()
 }
@@ -141,8 +143,8 @@ func (lock *Lock) SetMinHold(d time.Duration) {
 //     The lock is unchanged.
 //   - An error matching ctx.Err() if ctx was cancelled before the call. The lock is unchanged.
 //
-// While a downgrade is in progress, Extend waits for it to finish and Detach returns ErrConfig. Unlock and Close
-// release the lock, in which case Downgrade returns the result of [Lock.Err].
+// While a downgrade is in progress, Extend waits for it to finish and Detach returns ErrConfig. If Unlock or Close
+// is called meanwhile, Downgrade returns the result of [Lock.Err].
 //
 // In best-effort mode on a Redis Cluster, Downgrade blocks while the lock's hash slot is being migrated. The lock is
 // not renewed during this time, and is lost if it expires or ctx is cancelled before the migration completes.
@@ -179,6 +181,7 @@ func (lock *Lock) Detach() (value string, err error) {
 //   - [ErrLost] if the lock was lost before the call, meaning that another client may have held it. Unlock still
 //     releases any remaining keys and waits for the nodes as usual.
 //   - [ErrReleased] if the lock has already been released.
+//   - [ErrClosed] if [Locker.Close] has stopped waiting for Unlock. The lock is not released, but left to expire.
 //   - [ErrNotHeld] if lock is nil or a zero value.
 //   - [ErrNoQuorum] if a quorum did not confirm the release, so the lock may have been lost before the call. The Locker
 //     retries in the background until it is closed. Use [Locker.Shutdown] to wait for the retries, or [Lock.Released]

@@ -214,17 +214,17 @@ func isNil(v any) bool {
 	return !value.IsValid() || (value.Kind() == reflect.Pointer && value.IsNil())
 }
 
-// Close releases all held locks and stops the Locker's goroutines. Calls that are still waiting return [ErrClosed].
-// Close also closes clients created by [Open] or passed to [NewClients], but not clients passed to [New]. Detached
-// locks and unexpired [MinHold] reservations remain on the nodes.
+// Close stops the Locker. It cancels the contexts of held locks, and keeps renewing the locks for up to 2 s while it
+// waits for their holders to unlock them. Only Unlock frees a lock: a lock that is still held then is left to expire,
+// because its holder may still be working. Use [Locker.Shutdown] to allow more time. Other calls return [ErrClosed].
+// Close also closes clients created by [Open] or passed to [NewClients], but not clients passed to [New].
 //
-// Close retries any releases that failed earlier, and continues releasing locks as long as any node is responding.
-// Releasing thousands of locks on a slow node can therefore take several seconds. Unresponsive nodes delay Close by at
-// most two node timeouts, or three if other calls are still in progress. Use [Locker.Shutdown] to wait for the nodes to
-// recover.
+// Close retries any releases that failed earlier, and waits for the releases as long as any node is responding.
+// Unresponsive nodes delay Close by at most two node timeouts, or three if other calls are still in progress.
 //
-// Close returns an [*UnreleasedError] if a lock may remain unavailable for longer than [Locker.MaxTTL]. Leftover keys
-// do not cause an error if they are absent from a majority of the nodes; see [ReleaseAbandoned].
+// Close returns an [*UnreleasedError] that names the locks that it left to expire, except those whose [MinHold] was still
+// running. The error also names a lock whose release failed, if it may remain unavailable for longer than
+// [Locker.MaxTTL]. Leftover keys on a minority of the nodes do not cause an error; see [ReleaseAbandoned].
 //
 // Close can be called more than once, and from an observer, a logger or a function passed to Do. Every call blocks
 // until the Locker has shut down, even if Shutdown was called first, and returns the same result. Close waits up to two
@@ -234,17 +234,17 @@ func (l *Locker) Close() error {
 	return l.engine().Close()
 }
 
-// Shutdown is like [Locker.Close], but keeps retrying during an outage. It retries every release that a quorum has not
-// yet confirmed, including releases from earlier Unlock or Do calls and rollbacks of failed acquisitions. It stops
-// retrying when the locks are free, the nodes reject the releases with a permanent error, or ctx is cancelled. It does
-// not wait for a minority of nodes that are down.
+// Shutdown is like [Locker.Close], but waits longer. If ctx has a deadline, Shutdown renews the held locks and waits for
+// Unlock until ctx is done, and for at least 2 s. A context without a deadline does not prolong this wait.
 //
-// Unlike http.Server.Shutdown, Shutdown does not wait for running functions. It cancels their contexts and releases
-// their locks immediately, so wait for your [Locker.Do] calls to return first.
+// Shutdown also keeps retrying during an outage. It retries every release that a quorum has not yet confirmed, including
+// releases from earlier Unlock or Do calls and rollbacks of failed acquisitions. It stops retrying when the locks are
+// free, the nodes reject the releases with a permanent error, or ctx is cancelled. It does not wait for a minority of
+// nodes that are down.
 //
-// If any locks may remain unreleased, regardless of their TTL, Shutdown returns an [*UnreleasedError] that lists them.
-// If ctx was cancelled, the error also matches ctx.Err(). Even with a cancelled context, Shutdown performs all the work
-// of Close and takes just as long. Releases cannot be retried after Close has returned.
+// Shutdown returns an [*UnreleasedError] as Close does, but lists every failed release, regardless of its TTL. If ctx
+// was cancelled, the error also matches ctx.Err(). Even with a cancelled context, Shutdown performs all the work of
+// Close and takes just as long. Releases cannot be retried after Close has returned.
 func (l *Locker) Shutdown(ctx context.Context) error {
 	return l.engine().Shutdown(ctx)
 }

@@ -14,8 +14,7 @@ type LockOption func(*lockConfig)
 type lockConfig struct{ settings.Lock }
 
 // Lease acquires the lock for a fixed duration d instead of the TTL, and disables automatic renewal. The duration can
-// be as short as 10 ms, but must be longer than a round trip to the nodes. [Locker.Close] releases the lock early, so
-// use [MinHold] for a cooldown that outlasts the process.
+// be as short as 10 ms, but must be longer than a round trip to the nodes.
 //
 // A lock that lasts more than 10 s is at risk of being granted to a second client if every node that stores it loses
 // its data, for example when a single Redis server restarts without persistence. See "Restarts" in the package
@@ -45,7 +44,7 @@ func MaxHold(d time.Duration) LockOption {
 	}
 }
 
-// MinHold keeps the lock reserved until d has elapsed since it was acquired, even if Unlock or Close is called earlier.
+// MinHold keeps the lock reserved until d has elapsed since it was acquired, even if it is unlocked earlier.
 // Use it to ensure that a short job runs on only one host when several hosts start it at about the same time. The
 // duration may exceed the TTL. On Linux, it includes any time that the machine spends suspended.
 //
@@ -53,7 +52,8 @@ func MaxHold(d time.Duration) LockOption {
 // new acquisitions for the remaining time, even after the process exits. Unlock returns nil only if a quorum has
 // confirmed this reservation. [Locker.ForceUnlock] removes the reservation.
 //
-// The reservation is sent to the nodes only when a held lock is released, so MinHold has no effect in these cases:
+// The reservation is sent to the nodes only when a held lock is released or its Locker is closed, so MinHold has no
+// effect in these cases:
 //
 //   - The holder crashes.
 //   - The lock is lost, for example because its [Lease] or [MaxHold] expires.
@@ -68,8 +68,7 @@ func MaxHold(d time.Duration) LockOption {
 // Unlike a long [Lease], a reservation never keeps a restarted node from voting. It can therefore end early if a node
 // loses its data and gets no copy, because no responding node has the reservation or no running client may access its key.
 //
-// Releasing a multi-lock may reveal that one of its locks was lost. In that case, the multi-lock's Unlock method frees
-// all of its locks immediately, whereas [Locker.Close] leaves the other locks reserved until d has elapsed.
+// If releasing a multi-lock reveals that one of its locks was lost, Unlock frees all of its locks immediately.
 func MinHold(d time.Duration) LockOption {
 	return func(c *lockConfig) { c.MinHold = d }
 }
