@@ -128,7 +128,7 @@ func TestParseValidAddresses(t *testing.T) {
 func TestAgreesWithGoRedis(t *testing.T) {
 	for _, text := range []string{
 		"REDIS://h/", "redis://h//2/", "redis://h#x", "redis://[fe80::1%25eth0]:1",
-		"redis://me@corp:a:b%2F,;=@h:1/2?db=3&db=4", "redis://h/2?db=", "redis://my_host?&pool_fifo", "redis://hôte",
+		"redis://me@corp:a:b%2F,;=@h:1/2?db=3&db=4", "redis://my_host?&pool_fifo", "redis://hôte",
 		"rediss://h?skip_verify=true&skip_verify=", "rediss://[::1]:1?skip_verify=1", "unix:/s", "unix://u:p@h/my dir/s?db=1",
 		"redis://h?protocol=3&client_name=a+b&dial_timeout=3&max_retries=-1&conn_max_lifetime=1m",
 	} {
@@ -219,6 +219,10 @@ func TestParseInvalidAddresses(t *testing.T) {
 		"redis://h?password=a#b":                   "%23",
 		"redis://h?password=a%":                    "not percent-encoded",
 		"redis://h?addr=g:1":                       "addr requires a Sentinel deployment",
+		"redis://h:":                               "the port is empty",
+		"redis://h:/2":                             "the port is empty",
+		"redis+cluster://h:1?addr=g:":              "addr must be the host:port",
+		"redis://h/2?db=":                          "db is not a database number",
 		"redis+sentinel://h":                       "missing master name",
 		"redis+sentinel://h/m/x":                   "the path must be a master name followed by",
 		"h:1,abortConnect=False :2,password=p":     "each node on a separate line",

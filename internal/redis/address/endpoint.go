@@ -57,6 +57,9 @@ func parseEndpoints(texts []string) ([]endpoint, error) {
 		if u.Hostname() == "" {
 			return nil, errEmptyHost
 		}
+		if strings.HasSuffix(u.Host, ":") {
+			return nil, syntaxError("the port is empty (check for an unset variable, or remove the colon)")
+		}
 		endpoints = append(endpoints, endpoint{host: u.Hostname(), port: u.Port()})
 	}
 	return endpoints, nil

@@ -150,8 +150,9 @@ func (d *draft) resolvePath(a *Address, s *settings) error {
 		return syntaxError("the path is not a database number")
 	}
 	a.db, ok = parseDB(s.value(settingDB), inPath)
-	if !ok {
-		return syntaxError("option " + s.firstOf(settingDB) + " is not a database number")
+	// An empty value usually comes from an unset variable, and would select another database than other clients use.
+	if given, isGiven := s.chosen[settingDB]; !ok || isGiven && given.value == "" {
+		return syntaxError("option " + given.name + " is not a database number")
 	}
 	return nil
 }
