@@ -90,14 +90,14 @@ jobs:
           ./internal/redis/goredis/... ./redlock/... ./multilock/... ./redlocktest/... ./cmd/redlock/...
           ./internal/test/acceptance
 
-  # This job compares the API with the released commits and the latest tag.
+  # This job compares the API with the last release.
   api:
     runs-on: ubuntu-24.04
     timeout-minutes: 15
     steps:
       - uses: actions/checkout@v5
         with:
-          fetch-depth: 0 # The comparison needs the tags.
+          fetch-depth: 0 # The release must be in the history.
       - uses: ./.github/actions/setup
         with:
           cache: api

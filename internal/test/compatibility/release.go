@@ -4,7 +4,7 @@
 //	REDLOCK_TEST_LONG=1 go test ./internal/test/compatibility
 //
 // Package maintenance runs the previous release alongside this tree while servers restart and fail over. .ci/api
-// compares the Go API with each release.
+// compares the Go API with the previous release.
 package compatibility
 
 import (
@@ -22,7 +22,7 @@ type Release string
 
 // Releases returns all releases, the oldest first.
 func Releases() []Release {
-	return []Release{"4403c7a", "965958b", "cf9e098", "85c2d61", "3376dd3c", "348839bf", "28a1098c", "4208a7e5"}
+	return []Release{"4403c7a", "965958b", "cf9e098", "85c2d61", "3376dd3c", "348839bf", "28a1098c", "4208a7e5", "b57d51e3"}
 }
 
 // Previous returns the latest release.

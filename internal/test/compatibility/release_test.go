@@ -1,7 +1,6 @@
 package compatibility_test
 
 import (
-	"fmt"
 	"os"
 	"strings"
 	"sync"
@@ -75,12 +74,12 @@ func (c check) runOnEachTopology(t *testing.T, release compatibility.Release, ol
 	running.Wait()
 }
 
-// Releases and .ci/api must list the same commits. Otherwise a release would miss either the API check or these tests.
-func TestAPICheckHasTheSameReleases(t *testing.T) {
+// A new release must be added both to Releases and to .ci/api. Otherwise it would miss the API check or these tests.
+func TestAPICheckUsesThePreviousRelease(t *testing.T) {
 	script, err := os.ReadFile("../../../.ci/api")
 	require.NoError(t, err)
-	list := "released=(" + strings.Trim(fmt.Sprint(compatibility.Releases()), "[]") + ")"
-	if !strings.Contains(string(script), list) {
-		t.Errorf(".ci/api lacks the line %s", list)
+	assignment := "baseline=" + string(compatibility.Previous())
+	if !strings.Contains(string(script), assignment) {
+		t.Errorf(".ci/api lacks %s", assignment)
 	}
 }
