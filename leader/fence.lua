@@ -4,10 +4,11 @@
 -- ARGV[1]  the token of this leader, or empty to only compare KEYS[1] with ARGV[2]
 -- ARGV[2]  what the client expects KEYS[1] to be, since one of its hooks may rewrite keys
 -- ARGV[3]  the number of keys that the command has; absent without a token, so that any prefix is reported
--- ARGV[4…] the command
+-- ARGV[4…] those keys, followed by the command
 -- Reply    the reply of the command, or one of these errors:
 --          PREFIXED <prefix>  the command was not executed, because its keys may lack a hook's prefix
 --          DEPOSED            the command was not executed, because the token is too low
+--          ERR                the command was not executed, because the token or KEYS[1] is invalid
 --          INEXACT            the command was executed, but an integer of its reply was rounded
 --
 -- Lua rounds integers from 2^53 on, and does so before the script sees a reply. So tokens
@@ -175,12 +176,24 @@ end
 if token == '' then
   return false
 end
+if token == '0' then
+  return redis.error_reply('ERR the token is 0, which is not a valid fencing token')
+end
+local commandStart = 4 + tonumber(ARGV[3])
+for i = 4, commandStart - 1 do
+  if ARGV[i] == KEYS[1] then
+    return redis.error_reply('ERR the command uses the fence key: keep the token and the data in separate keys')
+  end
+end
 local largestToken = redis.call('GET', KEYS[1]) or ''
+if string.find(largestToken, '%D') then
+  return redis.error_reply('ERR the fence key stores a value that is not a token: choose an unused key')
+end
 if #largestToken > #token or (#largestToken == #token and largestToken > token) then
   return redis.error_reply('DEPOSED token ' .. token .. ' is below ' .. largestToken)
 end
 -- unpack fails if the command has too many words, so it must run before the first write.
-local command = {unpack(ARGV, 4)}
+local command = {unpack(ARGV, commandStart)}
 if largestToken ~= token then
   redis.call('SET', KEYS[1], token)
 end
