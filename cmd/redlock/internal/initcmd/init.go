@@ -1,7 +1,6 @@
-// Package initcmd implements "redlock init". On new nodes it calls
-// Locker.Bootstrap, so that they vote without waiting for their quarantine. On nodes that are in use,
-// with --max-ttl, it calls Locker.SetMaxTTL. That use stays for existing scripts, but no message advises it,
-// because nodes that have just lost their data look new. Package maxttlcmd is the safe way.
+// Package initcmd implements "redlock init". It calls Locker.Bootstrap, so that new nodes vote without waiting for
+// their quarantine. It does not change the MaxTTL of nodes that are in use, because the same command line would skip
+// their quarantine after they have lost their data. Package maxttlcmd does that.
 // With --force it calls Locker.ForceBootstrap, for nodes that cannot be verified as new or are waiting for an
 // unresponsive node. With --recount-replicas it makes masters behind Sentinel forget permanently removed replicas.
 package initcmd
@@ -37,7 +36,7 @@ type Command struct {
 // commandLineError wraps an error that was caused by the command line rather than by a node.
 type commandLineError struct{ error }
 
-// Run bootstraps the nodes or changes their MaxTTL, and returns the exit status.
+// Run bootstraps the nodes, and returns the exit status.
 func (c *Command) Run(streams cli.Streams) int {
 	if c.RecountReplicas {
 		return c.recountReplicas(streams)
@@ -56,79 +55,15 @@ func (c *Command) Run(streams cli.Streams) int {
 	return streams.Failf(cli.ExitFailure, "%v", err)
 }
 
-// initialize changes the MaxTTL of nodes that are in use, if --max-ttl asks for another value. Otherwise it
-// bootstraps the nodes, so that new nodes vote immediately. It reports what it has done.
+// initialize bootstraps the nodes as the flags say, and reports what it has done.
 func (c *Command) initialize(streams cli.Streams) error {
 	switch {
 	case c.IsGuardOff():
 		return c.checkUnguardedNodes(streams.Stdout)
 	case c.Force:
 		return c.forceBootstrap(streams)
-	case c.MaxTTL == 0:
-		return c.bootstrap(streams)
 	}
-	changed, err := c.setMaxTTL()
-	switch {
-	case errors.Is(err, errSomeGroupsEmpty):
-		return err
-	case !changed && cli.IsUsageError(err):
-		// This error may mean that the nodes are new and need bootstrap. If not, bootstrap fails with the
-		// same error.
-		return c.bootstrap(streams)
-	case err != nil:
-		return err
-	case changed:
-		nodes := "the node"
-		if count := len(c.AllNodes()); count > 1 {
-			nodes = fmt.Sprintf("all %d nodes", count)
-		}
-		fmt.Fprintf(streams.Stdout, "the MaxTTL of %s is now %v; run %s to see the current quarantine duration\n",
-			nodes, c.MaxTTL, c.Advise("doctor"))
-		return nil
-	}
-	if err := c.bootstrap(streams); err != nil {
-		return fmt.Errorf("the MaxTTL is already %v, but not all nodes are voting: %w", c.MaxTTL, err)
-	}
-	return nil
-}
-
-// setMaxTTL changes the MaxTTL of nodes that are in use, and reports whether any node had another value.
-func (c *Command) setMaxTTL() (changed bool, err error) {
-	// Without the restart guard, the Lockers accept any TTL and begin no quarantine.
-	lockers, err := c.Open(redlock.WithTTL(c.MaxTTL), redlock.WithoutRestartGuard())
-	if err != nil {
-		return false, err
-	}
-	defer lockers.Close()
-	changed, err = lockers.SetMaxTTL(context.Background(), c.MaxTTL)
-	if !errors.Is(err, fleet.ErrNoMaxTTL) || len(lockers.Lockers()) == 1 {
-		return changed, err
-	}
-	return changed, c.explainEmptyGroups(lockers, err)
-}
-
-// errSomeGroupsEmpty prevents a MaxTTL change from bootstrapping an empty group while other groups are in use. The
-// change is allowed while locks are held, and the empty group may have lost some of them.
-var errSomeGroupsEmpty = errors.New("some groups are empty while others are in use")
-
-// explainEmptyGroups returns the error for a change of the MaxTTL that has found an empty group, and failed with err.
-// If all groups are empty, that is err itself.
-func (c *Command) explainEmptyGroups(lockers *groups.Groups, err error) error {
-	var emptyGroups []int
-	for group, locker := range lockers.Lockers() {
-		// A group that has the MaxTTL already is only read.
-		_, groupErr := locker.SetMaxTTL(context.Background(), c.MaxTTL)
-		if errors.Is(groupErr, fleet.ErrNoMaxTTL) {
-			emptyGroups = append(emptyGroups, group)
-		} else if errors.Is(groupErr, redlock.ErrNoQuorum) {
-			return fmt.Errorf("group %d: %w", group, groupErr)
-		}
-	}
-	if len(emptyGroups) == 0 || len(emptyGroups) == len(lockers.Lockers()) {
-		return err
-	}
-	return fmt.Errorf("%w: group %d is new or has lost its data, "+
-		"so the MaxTTL was changed only for the groups in use; see docs/operations.md#maxttl", errSomeGroupsEmpty, emptyGroups[0])
+	return c.bootstrap(streams)
 }
 
 // open returns Lockers that give new nodes the MaxTTL of the flag, or else the default.
@@ -167,6 +102,9 @@ func (c *Command) bootstrap(streams cli.Streams) error {
 		return err
 	}
 	defer lockers.Close()
+	if err := c.checkMaxTTL(); err != nil {
+		return err
+	}
 	if err := c.checkReplicas(); err != nil {
 		return err
 	}
@@ -176,6 +114,36 @@ func (c *Command) bootstrap(streams cli.Streams) error {
 		return err
 	}
 	fmt.Fprintln(streams.Stdout, describeVotingNodes(c.AllNodes(), slices.Min(maxTTLsOf(lockers))))
+	return nil
+}
+
+// checkMaxTTL returns an error if --max-ttl is given for nodes that are in use, unless every group has that MaxTTL. An
+// empty group among them may have lost its locks.
+func (c *Command) checkMaxTTL() error {
+	if c.MaxTTL == 0 {
+		return nil
+	}
+	epochs, err := c.ReadEpochs(c.AllNodes())
+	if err != nil {
+		return err
+	}
+	maxTTL := (c.MaxTTL + time.Millisecond - 1).Truncate(time.Millisecond) // The nodes round up to milliseconds.
+	isInUse := make([]bool, epochs[0].Node.Layout.Groups)
+	for _, epoch := range epochs {
+		switch {
+		case epoch.Err != nil:
+			return fmt.Errorf("%w: all nodes must respond; node %s: %v", redlock.ErrNoQuorum, epoch.Node.Name(), epoch.Err)
+		case epoch.MaxTTL == maxTTL:
+			isInUse[epoch.Node.Layout.Group] = true
+		case epoch.MaxTTL != 0:
+			return fmt.Errorf("redlock: node %s already has a MaxTTL of %v: to change it, run %s %v",
+				epoch.Node.Name(), epoch.MaxTTL, c.Advise("max-ttl"), c.MaxTTL)
+		}
+	}
+	if emptyGroup := slices.Index(isInUse, false); emptyGroup >= 0 && slices.Contains(isInUse, true) {
+		return fmt.Errorf("redlock: some groups are empty while others are in use: group %d is new or has lost its data; "+
+			"see docs/operations.md#maxttl", emptyGroup)
+	}
 	return nil
 }
 
@@ -226,7 +194,7 @@ func (c *Command) endWaitsForUnresponsiveNodes(lockers *groups.Groups, out io.Wr
 }
 
 // warnIfQuarantineSkipped prints a warning if any node has skipped its quarantine. The user may have assumed that the
-// nodes were in use, and only intended to change the MaxTTL.
+// nodes were in use, while they have lost their data.
 func warnIfQuarantineSkipped(out io.Writer, lockers *groups.Groups) {
 	skipped := 0
 	for _, admin := range adminsOf(lockers) {
