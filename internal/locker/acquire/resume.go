@@ -2,6 +2,7 @@ package acquire
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/quorumlock/redlock/internal/locker/broadcast"
@@ -39,6 +40,11 @@ func (a *Acquirer) Resume(ctx context.Context, name, value string, options setti
 	handle := c.targets[0].handle
 	timeout := time.After(time.Until(handle.Until()) / 2)
 	_ = a.Group.AwaitUntil(ctx, release.Decided(), timeout)
+
+	// This comes last, because ctx may be derived from the context of the old lock.
+	if old := a.Held.Find(value); old != nil {
+		old.Lose(errors.New("the lock was taken over by Resume"))
+	}
 	return handle, nil
 }
 
