@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/multilock"
 	"github.com/quorumlock/redlock/redlock"
@@ -243,6 +244,26 @@ func TestDataKeyWarningsAreLimitedAndNeedNoRequest(t *testing.T) {
 	})
 }
 
+// A call that is already waiting must not report an outage either.
+func TestKeyOfAnotherTypeEndsAWait(t *testing.T) {
+	for _, nodeCount := range []int{1, 2} {
+		fleet := redlocktest.New(t, nodeCount)
+		first := fleet.Node(0).Client()
+		holder, err := fleet.Locker(t).Lock(background, "x")
+		require.NoError(t, err)
+		defer holder.Unlock(background)
+		replaceKey := func(_ context.Context, e redlock.Event) {
+			if e.Kind == redlock.WaitStarted {
+				first.Eval(background, "redis.call('DEL', KEYS[1]) redis.call('HSET', KEYS[1], 'client', 1)", []string{"x"})
+			}
+		}
+		_, err = fleet.Locker(t, redlock.WithObserver(replaceKey)).Lock(background, "x", redlock.Wait(time.Minute))
+		if !errors.Is(err, redlock.ErrWrongType) || errors.Is(err, redlock.ErrNoQuorum) {
+			t.Errorf("%d nodes: got %v, want only ErrWrongType", nodeCount, err)
+		}
+	}
+}
+
 // Redisson stores a lock as a hash, and Symfony as a sorted set.
 func TestFallbackRecipeTellsAnotherKeyTypeFromAnOutage(t *testing.T) {
 	slowtest.SkipUnlessEnabledOrRace(t)
@@ -274,10 +295,10 @@ func TestFallbackRecipeTellsAnotherKeyTypeFromAnOutage(t *testing.T) {
 		errOf(locker.Lock(background, key, redlock.Fair())),
 		errOf(locker.TryRLock(background, key)),
 		errOf(multilock.New(locker, "free", key).Lock(background)),
+		errOf(multilock.Join(multilock.On(fleet.Locker(t), "free"), multilock.On(locker, key)).Lock(background)),
 	} {
-		matchesBoth := errors.Is(err, redlock.ErrWrongType) && errors.Is(err, redlock.ErrNoQuorum)
-		if !matchesBoth || errors.Is(err, redlock.ErrHeld) {
-			t.Errorf("got %v, want ErrWrongType and ErrNoQuorum", err)
+		if !errors.Is(err, redlock.ErrWrongType) || errors.Is(err, redlock.ErrNoQuorum) || errors.Is(err, redlock.ErrHeld) {
+			t.Errorf("got %v, want only ErrWrongType", err)
 		}
 	}
 
@@ -294,6 +315,8 @@ func TestFallbackRecipeTellsAnotherKeyTypeFromAnOutage(t *testing.T) {
 
 	fleet.Node(0).Kill()
 	assertStatus("one key of another type, and one node down", http.StatusServiceUnavailable)
+	// A key on a minority does not exclude the lock, so the call is worth repeating when the node is back.
+	require.ErrorIs(t, errOf(locker.TryLock(background, key)), redlock.ErrNoQuorum)
 	fleet.Node(1).Kill()
 	assertStatus("two nodes down", http.StatusOK)
 }

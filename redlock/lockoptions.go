@@ -146,8 +146,7 @@ func WaitForNodes(d time.Duration) LockOption {
 // FailOnNoQuorum makes a blocking call fail fast when no quorum is available, for example during an outage, failover or
 // quarantine. The call returns [ErrNoQuorum] as soon as [Locker.TryLock] would, but continues to wait in situations
 // where TryLock would return [ErrHeld] or [ErrOverloaded]. After ErrNoQuorum, another client may hold the lock, so
-// proceed without it only if the work can safely run twice. If the error also matches [ErrWrongType], the cause is a
-// key of another type, such as another library's lock, rather than an outage.
+// proceed without it only if the work can safely run twice.
 //
 // The option has no effect on non-blocking calls such as TryLock, or on the lock once it is acquired. Combining it with
 // [WaitForNodes] results in [ErrConfig].

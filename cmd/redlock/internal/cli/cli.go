@@ -71,11 +71,11 @@ func (s Streams) Fail(err error) int {
 func (s Streams) PointToHelp(command string) { fmt.Fprintf(s.Stderr, "Try: %s --help\n", command) }
 
 // IsUsageError reports whether err means that the command line or the nodes cannot be used as given.
-// ErrNoQuorum and ErrHeld are never usage errors, even if they wrap the configuration error of a single node.
-// The other nodes can make up for that node.
+// ErrNoQuorum, ErrHeld and ErrWrongType are never usage errors, even if they wrap the configuration error of a single
+// node. The other nodes can make up for that node.
 func IsUsageError(err error) bool {
 	misconfigured := errors.Is(err, redlock.ErrConfig) || errors.Is(err, redlock.ErrDuplicateNode)
-	roundFailed := errors.Is(err, redlock.ErrNoQuorum) || errors.Is(err, redlock.ErrHeld)
+	roundFailed := errors.Is(err, redlock.ErrNoQuorum) || errors.Is(err, redlock.ErrHeld) || errors.Is(err, redlock.ErrWrongType)
 	return misconfigured && !roundFailed
 }
 
