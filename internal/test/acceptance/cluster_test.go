@@ -309,7 +309,7 @@ func TestClusterWithGroups(tt *testing.T) {
 	defer g.Close()
 	require.NoError(t, g.Bootstrap(t.ctx()))
 	names := []string{"a", "b", "c", "d", "e", "f"}
-	_, err = g.Set(names...).Lock(t.ctx())
+	set, err := g.Set(names...).Lock(t.ctx())
 	require.NoError(t, err)
 	for _, master := range t.servers {
 		t.assertTrue(len(t.keysContaining(master, keyspace.Epoch)) == 1,
@@ -333,6 +333,7 @@ func TestClusterWithGroups(tt *testing.T) {
 		"use groups=2, but this client uses groups=3", "follow docs/operations.md#changing-nodes")
 
 	// The documented procedure for changing the number of groups works.
+	require.NoError(t, set.Unlock(t.ctx()))
 	require.NoError(t, g.Close())
 	require.NoError(t, same.Close())
 	for _, master := range t.servers {

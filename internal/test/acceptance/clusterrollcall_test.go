@@ -205,7 +205,7 @@ func TestClusterNewIdentityAfterReceivedData(tt *testing.T) {
 	require.NoError(t, t.mustBootstrap(t.openWithQuery("&voters=1", minuteTTL)).Close())
 	t.runCommand(master.Node, "DEBUG", "CHANGE-REPL-ID")
 	locker := t.openWithQuery("&voters=1", minuteTTL)
-	t.mustTryAcquire(locker, "name")
+	t.mustUnlock(t.mustTryAcquire(locker, "name"))
 	require.NoError(t, locker.Close())
 
 	receivedKey := keyspace.SlotTag(voterSlots[2]) + keyspace.Received

@@ -81,7 +81,7 @@ func TestFirstWaitIsExplainedOnce(t *testing.T) {
 		locker := t.plainLocker(redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
 		t.mustUnlock(t.mustAcquire(locker, "lock:a"))
 		forEach(t.Nodes(), t.flush)
-		t.mustAcquire(locker, "lock:a")
+		t.mustUnlock(t.mustAcquire(locker, "lock:a"))
 		require.NoError(t, locker.Close())
 		t.assertTrue(strings.Count(log.String(), explanation) == 1, "the log is:\n%s", &log)
 		t.assertTrue(strings.Contains(log.String(), "WithoutRestartGuard"), "the advice names no Go option:\n%s", &log)
@@ -91,7 +91,7 @@ func TestFirstWaitIsExplainedOnce(t *testing.T) {
 		var log bytes.Buffer
 		locker := t.mustBootstrap(t.plainLocker(redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil)))))
 		forEach(t.Nodes()[1:], t.flush)
-		t.mustAcquire(locker, "lock:a")
+		t.mustUnlock(t.mustAcquire(locker, "lock:a"))
 		require.NoError(t, locker.Close())
 		t.assertTrue(!strings.Contains(log.String(), explanation), "the log is:\n%s", &log)
 	})

@@ -100,9 +100,9 @@ func TestCallerKeepsOwnershipOfItsClients(t *testing.T) {
 			for _, c := range clients {
 				t.assertTrue(c.Get(t.ctx(), "lock:a").Val() == lock.Value(), "%v does not find the value", c)
 			}
+			t.mustUnlock(lock)
 			require.NoError(t, locker.Close())
-			t.waitForNoLockKeys() // Close releases held locks.
-			t.requireErrorMatches(lock.Err(), redlock.ErrReleased, redlock.ErrClosed)
+			t.waitForNoLockKeys()
 		}
 	})
 }
@@ -115,7 +115,8 @@ func TestNothingRunsAfterClose(tt *testing.T) {
 	before := runtime.NumGoroutine()
 	for _, faults := range []bool{false, true} {
 		locker := t.mustBootstrap(t.lockerFromURLs(t.URLs(), minuteTTL, withShortNodeTimeout))
-		t.mustAcquire(locker, "lock:held")
+		held := t.mustAcquire(locker, "lock:held")
+		context.AfterFunc(held.Context(), func() { _ = held.Unlock(context.Background()) })
 		if faults {
 			t.Node(0).Pause()
 			t.Node(1).Kill()

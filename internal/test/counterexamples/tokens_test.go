@@ -226,6 +226,7 @@ func TestEarlyCatchUpBreaksTokenOrder(t *testing.T) {
 			sleepUntil(start, test.stepAt+200*time.Millisecond)
 			mustDeliverAcquire()
 			first := mustFinishTryLock()
+			_ = first.Unlock(t.Context()) // Too few nodes may confirm the release.
 			require.NoError(t, slow.Close())
 
 			// Only node 1 has the token now. In the controls, node 0 reads it from there when its quarantine is over.
