@@ -89,6 +89,9 @@ func (c *coverage) runAndCount(_ context.Context, t *testing.T, plan fault.Plan)
 		if record.Kind == history.Event {
 			c.events[record.Text]++
 		}
+		if record.How == history.Abandoned {
+			c.events["locks left to expire by Close"]++
+		}
 		if record.Kind == history.Hold && workload.IsLongLock(record.Name) {
 			c.events["long locks held"]++
 		}
@@ -173,6 +176,7 @@ func TestSim(t *testing.T) {
 		"passed on", "votes withheld", "node settled", "token written back")
 	c.assertEachOccurredAtLeast(t, 10*n, "written behind an unanswered batch")
 	c.assertEachOccurredAtLeast(t, hundreds, "followed a missing script", "followed on a broken connection", "followed on a silent connection")
+	c.assertEachOccurredAtLeast(t, hundreds/2, "locks left to expire by Close")
 	c.assertMismatchedRepliesCovered(t, n)
 	c.assertRareFeaturesCovered(t, n)
 	c.assertFeaturePairsCovered(t)

@@ -123,7 +123,7 @@ func (r record) endOfHold() (time.Duration, error) {
 		return 0, errors.New("the hold record's end time is before its start time")
 	case r.How == "released": // The lock still claimed to be held at End, so the hold counts even beyond Until.
 		return r.End, nil
-	case r.How != "lost" && r.How != "crashed":
+	case r.How != "lost" && r.How != "crashed" && r.How != "abandoned":
 		return 0, fmt.Errorf("unsupported value %q in the \"how\" field", r.How)
 	case r.Until == 0:
 		return 0, errors.New("the hold record has no expiry time")

@@ -99,7 +99,7 @@ const (
 	Idle Kind = "idle"
 	// Overtaken means that a call kept waiting while calls that started much later acquired the lock (C3).
 	Overtaken Kind = "overtaken"
-	// GaveUp means that leader.Run returned before its context was cancelled (C3).
+	// GaveUp means that Election.RunGracefully returned before its context was cancelled (C3).
 	GaveUp Kind = "gave up"
 	// Leaderless means that no leader was elected in time (C3).
 	Leaderless Kind = "leaderless"

@@ -61,6 +61,9 @@ var (
 	unnamedKinds = []history.Kind{history.Fault, history.Node, history.Event, history.Load, history.Stall, history.Interrupt}
 )
 
+// holdEndings are the values of Record.How that this version knows.
+var holdEndings = []string{history.Released, history.Lost, history.Crashed, history.Abandoned}
+
 // whyInvalid returns the reason why a record is invalid, or "" if it is valid.
 func whyInvalid(r history.Record) string {
 	answered := r.Outcome == history.OK || r.Outcome == history.Fail
@@ -77,7 +80,7 @@ func whyInvalid(r history.Record) string {
 		return "hold ends before it starts"
 	case r.Kind == history.Hold && r.Freed != 0 && r.Freed < r.End:
 		return "Unlock returns before the hold ends"
-	case r.Kind == history.Hold && r.How != history.Released && r.How != history.Lost && r.How != history.Crashed:
+	case r.Kind == history.Hold && !slices.Contains(holdEndings, r.How):
 		return "unknown value in the \"how\" field"
 	case r.MinHold < 0, r.Acquired > r.Return:
 		return "MinHold is negative or starts after the lock was granted"

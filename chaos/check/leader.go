@@ -8,7 +8,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/stage"
 )
 
-// checkLeader checks liveness (C3) for elections: leader.Run never returns before its context is cancelled, and a
+// checkLeader checks liveness (C3) for elections: RunGracefully never returns before its context is cancelled, and a
 // leader is elected within stage.Bound while no fault is active. Terms are recorded as holds, so checkOverlap and
 // checkTokens verify that there is one leader at a time and that the tokens of successive terms increase.
 func (r run) checkLeader() Result {
@@ -16,7 +16,7 @@ func (r run) checkLeader() Result {
 	candidacies := r.recordsOf(history.Candidacy)
 	for _, c := range candidacies {
 		if c.Outcome != history.OK {
-			found.add(GaveUp, recordList(c), "%s: leader.Run on %s returned at %v, before its context was cancelled: %s",
+			found.add(GaveUp, recordList(c), "%s: RunGracefully on %s returned at %v, before its context was cancelled: %s",
 				c.Name, clientLabel(c), c.Return, c.Text)
 		}
 	}

@@ -61,7 +61,7 @@ var heldLockControls = []Control{
 		Breaks: "the context that Do passes to its callback is cancelled when the lock is lost",
 		By:     check.DoubleGrant,
 		Edits: []Edit{
-			replace("internal/locker/held/state.go", "\tcancel(final.err())", "_ = cancel"),
+			replace("internal/locker/held/state.go", "\t\tcancel(cause)", "_ = cancel"),
 		},
 	},
 	{
@@ -99,7 +99,7 @@ var heldLockControls = []Control{
 		Edits: []Edit{
 			replace("internal/locker/held/unlock.go",
 				"l.removeHandle(); !last {",
-				"l.removeHandle(); !last && h.outer == nil {"),
+				"l.removeHandle(); !last && func() bool { _, isNested := h.ctx.(nestedContext); return !isNested }() {"),
 		},
 	},
 	{

@@ -65,8 +65,12 @@ const (
 	SetMaxTTL Kind = "set-maxttl"
 )
 
-// CloseClient closes a client's Locker while calls are in progress and locks are held. After Close returns, the client
-// process exits and is replaced. It is supported only on the sim and stack tiers.
+// CloseClient closes a client's Locker while calls are in progress and locks are held, and starts a replacement process
+// when Close returns. If Fault.Deadline is set, it calls Shutdown instead. It is supported only on the sim and stack
+// tiers.
+//
+// The holders keep working for Fault.By, even after Close has returned, and then unlock. A holder that is still working
+// one TTL after the wait for Unlock has ended stops without unlocking.
 const CloseClient Kind = "close-client"
 
 // Evict briefly exhausts a node's memory, causing it to evict every key that is eligible under Plan.Eviction. It is
@@ -231,8 +235,10 @@ type Fault struct {
 	Nodes []int
 	// Client is the affected client, numbered from 1. It is 0 for node faults and for faults that affect all clients.
 	Client int
-	// By is the parameter of Slow, Jump, Sleep, SetMaxTTL and EndpointFailover.
+	// By is the parameter of Slow, Jump, Sleep, SetMaxTTL, EndpointFailover and CloseClient.
 	By time.Duration
+	// Deadline is the timeout of the Shutdown call that CloseClient makes. If it is zero, CloseClient calls Close.
+	Deadline time.Duration
 	// On is the failpoint that triggers the fault, or nil.
 	On *Point
 }
@@ -278,6 +284,7 @@ func (p Point) String() string {
 //	1.2s +800ms node 2,3 kill-empty
 //	2s +500ms node ? pause on acquire after 2
 //	3s client 1 kill-client
+//	3s client 1 close-client unlock 2.5s deadline 3s
 //	3s +500ms client 2 part 1,4
 //	3s client all sleep 400ms
 //	1s +1s node 4 slow 50ms
@@ -302,6 +309,12 @@ func (f Fault) String() string {
 	}
 	if traits[f.Kind].takesBy {
 		words = append(words, f.By.String())
+	}
+	if f.Kind == CloseClient && f.By != 0 {
+		words = append(words, "unlock", f.By.String())
+	}
+	if f.Kind == CloseClient && f.Deadline != 0 {
+		words = append(words, "deadline", f.Deadline.String())
 	}
 	if f.On != nil {
 		words = append(words, f.On.String())

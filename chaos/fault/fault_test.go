@@ -84,6 +84,21 @@ func TestGenerate(t *testing.T) {
 	}
 }
 
+func TestOptionsOfCloseClientRoundTrip(t *testing.T) {
+	for options, want := range map[string]Fault{
+		"":                         {},
+		" unlock 2.5s":             {By: 2500 * time.Millisecond},
+		" deadline 3s":             {Deadline: 3 * time.Second},
+		" unlock 1m0s deadline 3s": {By: time.Minute, Deadline: 3 * time.Second},
+	} {
+		text := "1s client 2 close-client" + options
+		got, err := Parse(text)
+		if err != nil || got.By != want.By || got.Deadline != want.Deadline || got.String() != text {
+			t.Errorf("%q: got %v and error %v", text, got, err)
+		}
+	}
+}
+
 func TestParseErrors(t *testing.T) {
 	for text, wantErr := range map[string]string{
 		"":                                        "non-negative start time",
@@ -104,6 +119,9 @@ func TestParseErrors(t *testing.T) {
 		"1s +1s node 1 pause on acquire after 1":  "must be used together",
 		"1s +1s node ? pause on resume after 1":   "a failpoint must have the form",
 		"1s +1s node ? pause on acquire during 1": "a failpoint must have the form",
+		"1s client 1 close-client unlock":         "followed by a positive duration",
+		"1s client 1 close-client deadline 0s":    "followed by a positive duration",
+		"1s client 1 kill-client unlock 1s":       "unexpected trailing text",
 		"1s +1s node 1 pause please":              "unexpected trailing text",
 	} {
 		if _, err := Parse(text); err == nil || !strings.Contains(err.Error(), wantErr) {

@@ -56,6 +56,14 @@ func (p *faultParser) parse() (err error) {
 			return fmt.Errorf("%s requires a duration argument", f.Kind)
 		}
 	}
+	if f.Kind == CloseClient {
+		if err := p.parseOption("unlock", &f.By); err != nil {
+			return err
+		}
+		if err := p.parseOption("deadline", &f.Deadline); err != nil {
+			return err
+		}
+	}
 	if err := p.parsePoint(); err != nil {
 		return err
 	}
@@ -114,6 +122,19 @@ func (p *faultParser) parseTarget(targetType, target string) (err error) {
 		}
 	default:
 		return errors.New("the target must be \"node\" for a node fault or \"client\" for a client fault")
+	}
+	return nil
+}
+
+// parseOption reads an optional duration with its name, such as "deadline 3s".
+func (p *faultParser) parseOption(name string, value *time.Duration) (err error) {
+	if len(p.words) == 0 || p.words[0] != name {
+		return nil
+	}
+	p.next()
+	*value, err = time.ParseDuration(p.next())
+	if err != nil || *value <= 0 {
+		return fmt.Errorf("%q must be followed by a positive duration", name)
 	}
 	return nil
 }

@@ -312,6 +312,7 @@ func (p *Plan) validateFault(list *problems, f Fault) {
 	what := fmt.Sprintf("fault %.100s:", f)
 	checkRange(list, what+" start time", f.At, 0, MaxDuration)
 	checkRange(list, what+" duration", f.For, 0, MaxDuration)
+	checkRange(list, what+" deadline", f.Deadline, 0, MaxDuration)
 	switch f.Kind {
 	case SetMaxTTL:
 		checkRange(list, what+" MaxTTL", f.By, p.TTL, MaxTTLRatio*min(p.TTL, LongestTTL))

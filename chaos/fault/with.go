@@ -9,7 +9,7 @@ import (
 // MinHoldWork is a workload in which clients acquire locks with the MinHold option.
 const MinHoldWork = "minhold"
 
-// LeaderWork is a workload in which clients campaign for leadership with leader.Run.
+// LeaderWork is a workload in which clients campaign for leadership with Election.RunGracefully.
 const LeaderWork = "leader"
 
 // MaintenanceWork is a workload in which some clients hold locks throughout the plan's faults while others contend for
@@ -174,6 +174,7 @@ func (p Plan) Slower(times int) Plan {
 		f.At *= by
 		f.For *= by
 		f.By *= by
+		f.Deadline *= by
 	}
 	return p
 }

@@ -19,7 +19,7 @@ import (
 type Kind string
 
 const (
-	// Hold records a successful acquisition and whether the lock was released, lost or abandoned in a crash.
+	// Hold records a successful acquisition and how the hold ended.
 	// Record.Believed returns the interval during which the client considered the lock held.
 	Hold Kind = "hold"
 	// Try records a failed acquisition, with the error in Text. Outcome is Fail if the call was definitively rejected,
@@ -49,8 +49,8 @@ const (
 	// Load records the load on one node between Call and Return. Value is the number of scripts that the node ran for
 	// clients.
 	Load Kind = "load"
-	// Candidacy records a call to leader.Run for the election identified by Name. Each leadership term is recorded as a
-	// Hold. Outcome is OK if the call returned after its context was cancelled, and Fail if it returned earlier. Text
+	// Candidacy records a call to RunGracefully for the election identified by Name. Each leadership term is recorded as
+	// a Hold. Outcome is OK if the call returned after its context was cancelled, and Fail if it returned earlier. Text
 	// contains the error.
 	Candidacy Kind = "candidacy"
 	// Stall records that the suite's own process was ready to run from Call until Return, but did not get the CPU. It
@@ -73,12 +73,16 @@ const (
 
 // Values for Record.How, which describes how a hold ended.
 const (
-	// Released means that the holder called Unlock while the lock still reported that it was held.
+	// Released means that the holder called Unlock while the lock still reported that it was held. That includes a
+	// lock whose holder Close has only asked to stop.
 	Released = "released"
 	// Lost means that the holder was notified of the loss or detected that the lock had expired.
 	Lost = "lost"
 	// Crashed means that the holder's process was killed.
 	Crashed = "crashed"
+	// Abandoned means that the holder was still working when Close stopped waiting for Unlock, so the keys were left to
+	// expire. It never occurs in histories from earlier versions.
+	Abandoned = "abandoned"
 )
 
 // Mode specifies whether a hold is exclusive, shared or a semaphore permit. The same name is never used for both a lock
@@ -106,7 +110,7 @@ type Record struct {
 	Return time.Duration `json:"return,omitempty"`
 
 	// These fields apply to Hold records. Until is the last expiry time known to the holder. End is when the holder
-	// called Unlock or detected the loss, and Freed is when Unlock returned.
+	// called Unlock or detected the loss, and Freed is when Unlock returned, if it was called.
 	Until time.Duration `json:"until,omitempty"`
 	End   time.Duration `json:"end,omitempty"`
 	Freed time.Duration `json:"freed,omitempty"`

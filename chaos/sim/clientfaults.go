@@ -35,11 +35,12 @@ func (p *process) beginKill(fault.Fault) (afterUnlock func()) {
 }
 
 // beginClose closes the Lockers of the process, unless it is already shutting down.
-func (p *process) beginClose(fault.Fault) (afterUnlock func()) {
+func (p *process) beginClose(f fault.Fault) (afterUnlock func()) {
 	if p.isClosing() {
 		return nil
 	}
 	p.closedAt = max(1, p.world.log.Now())
+	p.closeFault = f
 	return p.closeAndReplace
 }
 

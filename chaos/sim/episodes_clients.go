@@ -42,6 +42,30 @@ func (d *draft) closeAllLockers(at time.Duration) (ends time.Duration) {
 	return at
 }
 
+// maybeDelayUnlocks varies the CloseClient faults of half of the plans. Each fault then calls Close or Shutdown, and its
+// holders unlock immediately, within the wait, after it, or never. The other plans keep their prompt releases, which
+// race with the waiters that are closing.
+func (d *draft) maybeDelayUnlocks() {
+	// A separate generator keeps the rest of a seed's plan independent of this choice.
+	dice := fault.NewDice(d.Seed, 43)
+	if dice.OneIn(2) {
+		return
+	}
+	for i := range d.Faults {
+		f := &d.Faults[i]
+		if f.Kind != fault.CloseClient {
+			continue
+		}
+		if dice.OneIn(3) {
+			f.Deadline = dice.Between(minUnlockWait/2, 2*minUnlockWait)
+		}
+		wait := unlockWait(*f)
+		f.By = fault.Pick(dice, 0, dice.Between(wait/100, wait), wait+dice.Upto(d.TTL), time.Hour)
+		// Only another client can show that a lock was freed under its holder.
+		d.Duration = max(d.Duration, f.At+min(f.By, wait+d.TTL))
+	}
+}
+
 // loseClients kills one client, and partitions two others from all nodes while their connections stay open. One
 // of the two is killed before its partition ends. The other is either closed during its partition or keeps running.
 func (d *draft) loseClients(at time.Duration) (ends time.Duration) {

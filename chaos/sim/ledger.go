@@ -23,6 +23,9 @@ import (
 // unless the application receives an error about it. Second, a released lease does not reappear. A killed application
 // cannot receive an error, so it may leave behind the leases that it held or had requested itself. It must not leave a
 // lease that a node merely handed off to it.
+//
+// A lock that is not unlocked in time is left to expire. Close must then name it, unless it was lost or had a MinHold
+// that was still running.
 type ledger struct {
 	// meta is the suffix of all values of the Locker, including those that are handed off to it.
 	meta   string
@@ -37,6 +40,10 @@ type ledger struct {
 	killed   bool
 	// unreleased lists the names that may remain locked, according to an error that the application has received.
 	unreleased []string
+	// abandoned holds the values that were not unlocked when Close stopped waiting.
+	abandoned map[string]bool
+	// unreported holds those of the abandoned values that Close need not name.
+	unreported map[string]bool
 }
 
 // leaseState is the state of a lease from the caller's point of view.
@@ -46,7 +53,8 @@ const (
 	neverReturned leaseState = iota
 	stillHeld                // Unlock has not returned.
 	released                 // Unlock has returned nil.
-	lostOrClosed             // The lease was lost or the Locker was closed. The Locker is responsible for releasing it.
+	lost                     // The lease was lost. The Locker is responsible for releasing it.
+	leftToExpire             // The lease was not unlocked when Close stopped waiting.
 	unlockFailed             // Unlock has returned an error, so the application knows that the lease may remain.
 )
 
@@ -54,6 +62,7 @@ func newLedger(lockerNumber int, maxTTL time.Duration) *ledger {
 	return &ledger{
 		meta: fmt.Sprint("locker-", lockerNumber), maxTTL: maxTTL,
 		requested: make(map[string]bool), replaced: make(map[string]time.Time), returned: make(map[string]leaseState),
+		abandoned: make(map[string]bool), unreported: make(map[string]bool),
 	}
 }
 
@@ -83,10 +92,12 @@ func (l *ledger) recordCommand(words []any) {
 func (l *ledger) recordHold(lock workload.Held, hold history.Record) {
 	state := released
 	switch {
+	case hold.How == history.Abandoned:
+		state = leftToExpire
 	case hold.Freed == 0:
 		state = stillHeld
 	case hold.How == history.Lost:
-		state = lostOrClosed
+		state = lost
 	case hold.Text != "":
 		state = unlockFailed
 	}
@@ -98,6 +109,24 @@ func (l *ledger) recordHold(lock workload.Held, hold history.Record) {
 	for _, value := range values {
 		l.returned[value] = state
 	}
+}
+
+// recordAbandoned records the values of a lock that was not unlocked when Close stopped waiting.
+func (l *ledger) recordAbandoned(values []string, mustBeReported bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, value := range values {
+		l.abandoned[value] = true
+		if !mustBeReported {
+			l.unreported[value] = true
+		}
+	}
+}
+
+func (l *ledger) abandonedValues() []string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.Collect(maps.Keys(l.abandoned))
 }
 
 func (l *ledger) recordKill() {
@@ -152,7 +181,7 @@ func (l *ledger) mayHaveLeft(name string) bool {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.killed || slices.Contains(slices.Collect(maps.Values(l.returned)), unlockFailed)
+	return l.killed || len(l.unreported) > 0 || slices.Contains(slices.Collect(maps.Values(l.returned)), unlockFailed)
 }
 
 // violation returns why a value of this Locker must not have outlived the MaxTTL, or "" if it may have.
@@ -169,8 +198,10 @@ func (l *ledger) violation(name, value string, onMajority bool) string {
 		return "" // A minority may have missed a release. That blocks no client, so the library does not report it.
 	case state == released:
 		return "the lock was released but remains on a majority of the nodes"
-	case l.killed, state == unlockFailed:
+	case l.killed, state == unlockFailed, l.unreported[value]:
 		return ""
+	case state == leftToExpire:
+		return "the lock was left to expire, and Close did not report it"
 	case state == neverReturned:
 		return "the lock was never returned to a caller, and the application was not notified"
 	default:

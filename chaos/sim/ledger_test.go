@@ -29,15 +29,19 @@ func TestLedgerViolations(t *testing.T) {
 	closeReportsUnreleased := func(names ...string) step {
 		return func(l *ledger) { l.recordClose(&redlock.UnreleasedError{Names: names}) }
 	}
+	closeStopsWaiting := func(mustReport bool) step {
+		return func(l *ledger) { l.recordAbandoned([]string{value}, mustReport) }
+	}
 	// The text of the error lists at most ten names.
 	tenOthers := slices.Repeat([]string{"another"}, 10)
 	var (
-		requests    step = func(l *ledger) { l.requested[value] = true }
-		isKilled    step = (*ledger).recordKill
-		holds            = hold(history.Record{})
-		unlocks          = hold(history.Record{Freed: 1, How: history.Released})
-		unlockFails      = hold(history.Record{Freed: 1, How: history.Released, Text: "unlock: no quorum"})
-		loses            = hold(history.Record{Freed: 1, How: history.Lost, Text: "unlock: locker closed"})
+		requests     step = func(l *ledger) { l.requested[value] = true }
+		isKilled     step = (*ledger).recordKill
+		holds             = hold(history.Record{})
+		unlocks           = hold(history.Record{Freed: 1, How: history.Released})
+		unlockFails       = hold(history.Record{Freed: 1, How: history.Released, Text: "unlock: no quorum"})
+		loses             = hold(history.Record{Freed: 1, How: history.Lost, Text: "unlock: lock lost"})
+		neverUnlocks      = hold(history.Record{How: history.Abandoned})
 	)
 	for title, c := range map[string]struct {
 		steps []step
@@ -52,7 +56,10 @@ func TestLedgerViolations(t *testing.T) {
 		"unlocked":                      {[]step{holds, unlocks}, false, true},
 		"unlocked, and killed later":    {[]step{requests, holds, unlocks, isKilled}, false, true},
 		"reported by Unlock":            {[]step{holds, unlockFails}, false, false},
-		"closed while held":             {[]step{holds, loses}, false, true},
+		"left to expire in silence":     {[]step{holds, closeStopsWaiting(true), neverUnlocks}, false, true},
+		"left to expire and reported":   {[]step{holds, closeStopsWaiting(true), closeReportsUnreleased(name), neverUnlocks}, false, false},
+		"left with a running MinHold":   {[]step{holds, closeStopsWaiting(false), neverUnlocks}, false, false},
+		"lost":                          {[]step{holds, loses}, false, true},
 		"killed during Close":           {[]step{holds, loses, isKilled}, false, false},
 		"reported by Close":             {[]step{closeReportsUnreleased(name)}, false, false},
 		"Close reports another lock":    {[]step{closeReportsUnreleased(name + "/permits")}, true, true},

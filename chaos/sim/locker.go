@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/quorumlock/redlock/chaos/fault"
@@ -110,8 +111,9 @@ func (l *locker) Lock(ctx context.Context, name string, how workload.How) (workl
 	if errors.Is(err, workload.ErrDetached) {
 		l.ledger.recordFailedResume(name)
 	}
-	if how.Way == workload.Moved && err == nil {
-		// Another process may hold the lock now, and would renew it indefinitely if this process were killed.
+	if (how.Way == workload.Moved || how.Way == workload.Do) && err == nil {
+		// If this process were killed, the process that has resumed the lock would renew it indefinitely, and the callback
+		// of Do would never return.
 		context.AfterFunc(l.process.alive, func() { _ = lock.Unlock(context.Background()) })
 	}
 	if how.Way == workload.Forced && err == nil {
@@ -120,16 +122,24 @@ func (l *locker) Lock(ctx context.Context, name string, how workload.How) (workl
 	return lock, err
 }
 
-func (l *locker) Close() error {
-	// The delay keeps Close from coinciding with the timeout of a request.
+func (l *locker) Close() error { return l.closeWith((*redlock.Locker).Close) }
+
+// closeWith closes the library's Lockers concurrently, so that their waits for Unlock end together.
+func (l *locker) closeWith(closeOne func(*redlock.Locker) error) error {
+	// The delays keep Close from coinciding with the timeout of a request, or with another Close.
 	time.Sleep(2 * tickPeriod)
-	err := l.Locker.Close()
-	l.ledger.recordClose(err)
+	var second sync.WaitGroup
+	var secondErr error
 	if l.Second != nil {
-		secondErr := l.Second.Close()
-		l.ledger.recordClose(secondErr)
-		err = errors.Join(err, secondErr)
+		second.Go(func() {
+			time.Sleep(2 * tickPeriod)
+			secondErr = closeOne(l.Second)
+			l.ledger.recordClose(secondErr)
+		})
 	}
+	err := closeOne(l.Locker)
+	l.ledger.recordClose(err)
+	second.Wait()
 	l.process.world.mu.Lock()
 	cleanups := l.onClosed
 	l.onClosed = nil
@@ -137,7 +147,7 @@ func (l *locker) Close() error {
 	for _, cleanUp := range cleanups {
 		cleanUp()
 	}
-	return err
+	return errors.Join(err, secondErr)
 }
 
 // recordedEvents are the library events that go into the history. The clients record their own calls.

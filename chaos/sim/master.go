@@ -2,6 +2,8 @@ package sim
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/quorumlock/redlock/chaos/fault"
@@ -106,6 +108,20 @@ func (m *master) recordState(state string) {
 func (m *master) heldKeys(prefix string) (keys []string) {
 	for _, key := range m.server.Held(prefix) {
 		keys = append(keys, fmt.Sprintf("%s on node %d", key, m.number))
+	}
+	return keys
+}
+
+// heldKeysExcept is like heldKeys, but omits the keys of the given values.
+func (m *master) heldKeysExcept(prefix string, values []string) []string {
+	keys := m.heldKeys(prefix)
+	for _, value := range values {
+		for _, key := range m.heldKeys(value) {
+			// A key is listed once for each reader, and only the entry of this value is omitted.
+			if i := slices.Index(keys, key); i >= 0 && strings.HasPrefix(value, prefix) {
+				keys = slices.Delete(keys, i, i+1)
+			}
+		}
 	}
 	return keys
 }

@@ -49,13 +49,14 @@ func (n *network) connect(owner *locker, opts []redlock.Option) (*redlock.Locker
 }
 
 // recordLeftovers records the keys that a closed Locker has left on the nodes. Once its releases have had time to
-// arrive, a Locker must have no key on any node that has answered it throughout (C3).
+// arrive, a Locker must have no key on any node that has answered it throughout (C3). The exceptions are the
+// keys of the locks that were not unlocked in time.
 func (n *network) recordLeftovers(links []*link) {
 	for _, l := range links {
 		if l.toleratesLeftovers(links) {
 			continue
 		}
-		for _, key := range l.master.heldKeys(links[0].lockerID) {
+		for _, key := range l.master.heldKeysExcept(links[0].lockerID, l.ledger.abandonedValues()) {
 			n.record(history.Record{
 				Kind: history.Leftover, Client: l.process.number, Nodes: []int{l.master.number}, Name: key, Text: "after its client had exited",
 			})

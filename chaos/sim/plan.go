@@ -73,6 +73,7 @@ func SwarmPlan(tier string, seed uint64) fault.Plan {
 		d.addEpisodes()
 		d.maybeAddMixUp()
 	}
+	d.maybeDelayUnlocks()
 	return d.Plan
 }
 

@@ -5,7 +5,6 @@ import (
 	"context"
 	"maps"
 	"runtime"
-	"slices"
 	"time"
 
 	"github.com/quorumlock/redlock/chaos/fault"
@@ -38,6 +37,8 @@ type process struct {
 
 	// closedAt is the time in the history at which a fault began to close the Lockers. It is 0 until then.
 	closedAt time.Duration
+	// closeFault is the fault that closes the Lockers.
+	closeFault fault.Fault
 	// serving is cancelled when the clients must stop. They shut down gracefully unless the process was killed.
 	serving     context.Context
 	stopServing context.CancelFunc
@@ -133,26 +134,6 @@ func (p *process) replace() {
 	p.world.launch(p.number)
 }
 
-// closeAndReplace closes the Lockers of a process while its clients are still using them, and then starts a replacement
-// process.
-func (p *process) closeAndReplace() {
-	p.resume()
-	if p.world.plan.Work == fault.LeaderWork {
-		// The candidates stop first, because the checker reports a leader.Run that returns without being cancelled.
-		p.stopServing()
-	}
-	p.world.mu.Lock()
-	lockers := slices.Clone(p.lockers)
-	p.world.mu.Unlock()
-	for _, l := range lockers {
-		_ = l.Close() // Close records the error in the ledger.
-	}
-	p.stopServing()
-	if !p.dead() { // A killed process has its replacement started by replace.
-		p.world.launch(p.number)
-	}
-}
-
 // resume lets a stopped process continue, and delivers what was held back. It does nothing to a running process.
 func (p *process) resume() {
 	p.world.mu.Lock()
@@ -175,6 +156,8 @@ type client struct {
 	number  int
 	// holds contains the current holds of the worker, by lock name.
 	holds map[string]openHold
+	// leftBehind contains the current holds for which Close has stopped waiting, by lock name.
+	leftBehind map[string]leftState
 }
 
 // openHold is a hold whose end is not recorded.
@@ -187,7 +170,7 @@ type openHold struct {
 func (p *process) startClient(n int, locks workload.Locker) {
 	w := p.world
 	w.clientsStarted++
-	c := &client{Log: w.log, process: p, number: n, holds: make(map[string]openHold)}
+	c := &client{Log: w.log, process: p, number: n, holds: make(map[string]openHold), leftBehind: make(map[string]leftState)}
 	p.clients = append(p.clients, c)
 	worker := stage.Worker(w.plan, n, locks, w.store, c)
 	ttl := w.plan.TTLOf(p.number)
@@ -195,6 +178,7 @@ func (p *process) startClient(n int, locks workload.Locker) {
 	worker.Patience = cmp.Or(w.plan.Patience, 2*ttl)
 	worker.Began = c.trackHold
 	worker.Frees = c.trackHold
+	worker.FinishWork = c.finishWork
 	worker.Dice = fault.NewDice(w.plan.Seed, uint64(100*w.clientsStarted+n))
 	ctx, end := context.WithCancel(p.serving)
 	context.AfterFunc(w.ctx, func() {
@@ -248,17 +232,13 @@ func (c *client) recordInLedger(hold history.Record) {
 
 func (c *client) Add(r history.Record) {
 	if r.Kind == history.Hold {
+		r = c.markIfAbandoned(r)
 		c.recordInLedger(r)
 	}
 	c.process.world.mu.Lock()
 	defer c.process.world.mu.Unlock()
 	if r.Kind == history.Hold {
 		delete(c.holds, r.Name)
-		if c.process.isClosing() && r.How == history.Lost {
-			// An application that closes its Locker no longer relies on its locks.
-			r.Until = min(r.Until, c.process.closedAt)
-			r.Early = false
-		}
 	}
 	c.Log.Add(r)
 }

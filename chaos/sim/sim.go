@@ -183,6 +183,9 @@ func (w *world) shutDown() {
 	for _, l := range w.lockers {
 		_ = l.Close()
 	}
+	for _, l := range w.lockers {
+		l.process.kill() // This ends the callbacks of Do whose holders have never unlocked.
+	}
 	// The Lockers of killed processes may still be closing in the background.
 	time.Sleep(time.Second)
 	w.close()

@@ -30,10 +30,11 @@ const (
 )
 
 // lockWithDo acquires a lock with Locker.Do or one of its variants, in a new goroutine. The callback blocks until the
-// returned Held is unlocked or the callback's context is cancelled.
+// returned Held is unlocked or the lock is lost.
 func (r Redlock) lockWithDo(ctx context.Context, name string, how How, opts []redlock.LockOption) (Held, error) {
 	acquired := make(chan callbackLock, 1)
-	d := callbackLock{release: make(chan struct{}), result: make(chan error, 1)}
+	released, release := context.WithCancel(context.Background())
+	result := make(chan error, 1)
 	doCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	// ctx limits only the wait, so the callback stops this cancellation once it has the lock.
 	stopCancellation := context.AfterFunc(ctx, cancel)
@@ -43,19 +44,25 @@ func (r Redlock) lockWithDo(ctx context.Context, name string, how How, opts []re
 	}
 	go func() {
 		defer cancel()
-		d.result <- run(doCtx, name, func(ctx context.Context, lock *redlock.Lock) error {
+		defer release()
+		defer close(result)
+		result <- run(doCtx, name, func(ctx context.Context, lock *redlock.Lock) error {
 			if !stopCancellation() {
 				return context.Canceled // The cancellation has begun, but ctx may not show it yet.
 			}
-			acquired <- callbackLock{lock, ctx, d.release, d.result}
+			acquired <- callbackLock{lock, ctx, release, result}
 			select {
-			case <-d.release:
-				if how.MinHold > 0 || how.Lease > 0 {
-					// The checks of MinHolds and leases must know of an unconfirmed release, which Do would only log.
-					return lock.Unlock(context.WithoutCancel(ctx))
-				}
+			case <-released.Done():
 			case <-ctx.Done():
-				time.Sleep(how.Pause)
+				if !errors.Is(context.Cause(ctx), redlock.ErrClosed) {
+					time.Sleep(how.Pause)
+					return nil
+				}
+				<-released.Done() // The holder decides how long it needs to stop.
+			}
+			if how.MinHold > 0 || how.Lease > 0 {
+				// The checks of MinHolds and leases must know of an unconfirmed release, which Do would only log.
+				return lock.Unlock(context.WithoutCancel(ctx))
 			}
 			return nil
 		}, opts...)
@@ -63,7 +70,7 @@ func (r Redlock) lockWithDo(ctx context.Context, name string, how How, opts []re
 	select {
 	case d := <-acquired:
 		return d, nil
-	case err := <-d.result:
+	case err := <-result:
 		return nil, err
 	}
 }
@@ -73,14 +80,15 @@ type callbackLock struct {
 	*redlock.Lock
 	// ctx is the context that Do has passed to the callback.
 	ctx     context.Context
-	release chan struct{}
-	result  chan error
+	release context.CancelFunc
+	// result is closed after Do has returned, so that a second Unlock does not block.
+	result <-chan error
 }
 
 func (d callbackLock) Context() context.Context { return d.ctx }
 
 func (d callbackLock) Unlock(context.Context) error {
-	close(d.release)
+	d.release()
 	return <-d.result
 }
 

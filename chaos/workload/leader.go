@@ -2,13 +2,16 @@ package workload
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/quorumlock/redlock/chaos/history"
+	"github.com/quorumlock/redlock/internal/opaque"
 	"github.com/quorumlock/redlock/leader"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 // elector is a Locker that supports leader election.
@@ -21,10 +24,10 @@ func (r Redlock) Election(office, identity string) *leader.Election {
 	return leader.New(r.Locker, office, identity)
 }
 
-// campaign calls leader.Run until ctx is cancelled or the client's idle period begins. Each term is recorded as a Hold,
-// and the wait after the last term as a Try.
+// campaign calls RunGracefully until ctx is cancelled or the client's idle period begins. Each term is recorded as a
+// Hold, and the wait after the last term as a Try.
 //
-// By design, Run fails if its Locker has never reached the nodes. A new client therefore locks its private name first.
+// By design, a campaign fails if its Locker has never reached the nodes. So a new client locks its private name first.
 func (c *Client) campaign(ctx context.Context) {
 	if !c.connected {
 		c.lockPrivateName(ctx)
@@ -37,7 +40,8 @@ func (c *Client) campaign(ctx context.Context) {
 		ctx, cancel = context.WithTimeout(ctx, c.RestFrom-candidacy.Call)
 		defer cancel()
 	}
-	// Run may return while its callback is running. The mutex guards waitingSince, and is never held across a wait.
+	// RunGracefully may return while its callback is running. The mutex guards waitingSince, and is never held across a
+	// wait.
 	var mu sync.Mutex
 	waitingSince := candidacy.Call
 	election := c.Locker.(elector).Election(office, fmt.Sprintf("client %d", c.Number))
@@ -52,7 +56,7 @@ func (c *Client) campaign(ctx context.Context) {
 			defer mu.Unlock()
 			waitingSince = now
 		},
-		OnNewLeader: func(string) {}, // This callback makes Run watch for leader changes.
+		OnNewLeader: func(string) {}, // This callback makes the election watch for leader changes.
 	})
 	if ctx.Err() == nil {
 		candidacy.Outcome = history.Fail
@@ -118,11 +122,16 @@ func (t *term) confirm() bool {
 }
 
 func (t *term) Until() time.Time {
+	if errors.Is(t.Err(), redlock.ErrClosed) {
+		// Close has cancelled the contexts, but the leader may finish its work for as long as the lock is valid.
+		return opaque.Value(t.Term).Until()
+	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.confirmedAt
 }
 
+func (t *term) Value() string                    { return opaque.Value(t.Term).Value() }
 func (t *term) Context() context.Context         { return t.ctx }
 func (t *term) Unlock(ctx context.Context) error { return t.Resign(ctx) }
 
@@ -132,7 +141,10 @@ func (t *term) Err() error {
 	if t.ctx.Err() == nil {
 		return nil
 	}
-	return t.Term.Context().Err()
+	if ctx := t.Term.Context(); ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	return nil
 }
 
 // privatePrefix is the prefix of the names that only one client uses.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/chaos/history"
+	"github.com/quorumlock/redlock/redlock"
 )
 
 // Held is an acquired lock. It is implemented by *redlock.Lock.
@@ -133,10 +134,11 @@ func (c *Client) Acquire(ctx context.Context, name string, how How) (Held, histo
 
 // Free releases the lock and records the period for which it was held.
 func (c *Client) Free(lock Held, r history.Record) {
+	unlocks := c.FinishWork == nil || c.FinishWork(r.Name)
 	// The time is read before Err is called. If Err then returns nil, the lock was still held at that time.
 	r.End = c.Log.Now()
 	r.How = history.Released
-	if lock.Err() != nil {
+	if hasEnded(lock) {
 		r.How = history.Lost
 		r.Early = r.Until == 0 || r.End < r.Until
 		if explained, ok := unwrap(lock).(explainer); ok && r.Early {
@@ -144,14 +146,26 @@ func (c *Client) Free(lock Held, r history.Record) {
 		}
 	}
 	r.Until = c.reliedUntil(lock)
-	reportHold(c.Frees, lock, r)
-	callCtx, stop := c.boundedContext()
-	defer stop()
-	if err := lock.Unlock(callCtx); err != nil {
-		r.Text = cmp.Or(r.Text, fmt.Sprintf("unlock: %v", err))
+	if unlocks {
+		reportHold(c.Frees, lock, r)
+		callCtx, stop := c.boundedContext()
+		defer stop()
+		if err := lock.Unlock(callCtx); err != nil {
+			r.Text = cmp.Or(r.Text, fmt.Sprintf("unlock: %v", err))
+		}
+		r.Freed = c.Log.Now()
 	}
-	r.Freed = c.Log.Now()
 	reportHold(func(_ Held, r history.Record) { c.Log.Add(r) }, lock, r)
+}
+
+// hasEnded reports whether a holder may no longer rely on its lock. Close only asks the holder to stop, so the lock
+// then lasts until it expires.
+func hasEnded(lock Held) bool {
+	err := lock.Err()
+	if errors.Is(err, redlock.ErrClosed) {
+		return !time.Now().Before(lock.Until())
+	}
+	return err != nil
 }
 
 // downgrade turns an exclusive lock into a shared lock. It records the exclusive hold, and changes r into the record of

@@ -36,7 +36,7 @@ const (
 	Any Kind = "any"
 	// MinHold briefly holds exclusive or shared locks that remain unavailable after Unlock.
 	MinHold Kind = "minhold"
-	// Lead campaigns for leadership with leader.Run and resigns after each term of one or two TTLs.
+	// Lead campaigns for leadership with RunGracefully and resigns after each term of one or two TTLs.
 	Lead Kind = "lead"
 	// Seldom occasionally tries to acquire an uncontended lock over connections that have been idle.
 	Seldom Kind = "seldom"
@@ -127,6 +127,9 @@ type Client struct {
 	// Began, if set, is called when the client starts holding a lock. Frees, if set, is called just before the lock is
 	// released. These hooks allow the caller to record the locks held by a client that is killed.
 	Began, Frees func(lock Held, r history.Record)
+	// FinishWork, if set, is called before the client releases the named lock. The client relies on the lock until the
+	// call returns. If the result is false, the client never unlocks it.
+	FinishWork func(name string) (unlocks bool)
 }
 
 // Sink receives a client's records. It is implemented by *history.Log. A client calls Now before each externally

@@ -53,6 +53,10 @@ func overloadFromManyProcesses(p *fault.Plan) {
 	p.Features = []fault.Feature{fault.FairFeature} // Other calls would be demoted long before their deadlines.
 }
 
+func hasHolderThatNeverUnlocks(p fault.Plan) bool {
+	return slices.ContainsFunc(p.Faults, func(f fault.Fault) bool { return f.Kind == fault.CloseClient && f.By >= time.Hour })
+}
+
 func anyWork(p *fault.Plan) { *p = p.WithWork("any") }
 
 // withoutGuard turns the restart guard off. The nodes then have no MaxTTL that a fault could change.
@@ -83,6 +87,9 @@ var planChanges = map[string]func(*fault.Plan){
 
 	"no short renewal":           planWith(func(p fault.Plan) bool { return p.Routine && p.LongTTL > 0 }),
 	"hands over the whole lease": planWith(func(p fault.Plan) bool { return p.Leases }),
+
+	"Close frees a held lock":  planWith(hasHolderThatNeverUnlocks),
+	"Close hides a held lease": planWith(func(p fault.Plan) bool { return p.Leases && hasHolderThatNeverUnlocks(p) }),
 
 	"reservations add up":      faultFreePlanOf(fault.NestedWork),
 	"long first reservation":   faultFreePlanOf(fault.BankWork),
