@@ -102,6 +102,21 @@ func TestLeaderResignsAfterBothCallbacks(t *testing.T) {
 	}
 }
 
+func TestLeaderResignsIfOnStoppedLeadingPanics(t *testing.T) {
+	runWithFakeClock(t, func(t *testing.T, fleet *redlocktest.Fleet) {
+		election := leader.New(newLocker(t, fleet), lockName, "one")
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		defer func() {
+			require.Equal(t, "panicked", recover() != nil, true)
+			identity, err := election.Leader(t.Context())
+			require.NoError(t, err)
+			require.Equal(t, "leader", identity, "")
+		}()
+		_ = election.RunGracefully(ctx, leader.Callbacks{OnStoppedLeading: func() { panic("in the test") }})
+	})
+}
+
 // The keys of a lost term stay until it is resigned, and Close would wait for that.
 func TestLostTermIsResigned(t *testing.T) {
 	runWithFakeClock(t, func(t *testing.T, fleet *redlocktest.Fleet) {

@@ -31,9 +31,8 @@ func (lock *Lock) Err() error {
 		return redlock.ErrNotHeld
 	}
 	err := lock.expireIfDue()
-	if err == redlock.ErrClosed {
-		// The member that Close has interrupted may have been released or lost since.
-		return lock.handles[slices.Index(lock.lifetime.locks, lock.lifetime.endedByLock)].Err()
+	if err == redlock.ErrReleased && context.Cause(lock.lifetime.ctx) == redlock.ErrClosed {
+		return errs.Detail(redlock.ErrReleased, redlock.ErrClosed)
 	}
 	return err
 }
@@ -43,13 +42,13 @@ func (lock *Lock) Reason() error {
 	if err := lock.Err(); err != redlock.ErrLost {
 		return err
 	}
-	lost := lock.lifetime.endedByLock
+	lost := lock.lifetime.ending.Load().member
 	return errs.Detail(redlock.ErrLost, fmt.Errorf("%q", lost.Name()), lost.LossError())
 }
 
-// Context returns a context that is cancelled when the multi-lock is released or lost, and no later than [Lock.Until].
-// After cancellation, context.Cause returns ErrReleased, ErrLost or ErrClosed. The context inherits the values of the
-// context passed to Lock, but not its cancellation or deadline.
+// Context returns a context that is cancelled when the multi-lock is released or lost or a member's Locker begins to
+// close, and no later than [Lock.Until]. After cancellation, context.Cause returns ErrReleased, ErrLost or ErrClosed.
+// The context inherits the values of the context passed to Lock, but not its cancellation or deadline.
 //
 // To acquire a member again in a nested call to [redlock.Locker.Lock], pass a context derived from this one together
 // with [redlock.Reentrant]. A separate goroutine that should wait for a member must use a context that is not derived
@@ -95,7 +94,7 @@ func (lock *Lock) Name() string {
 	return strings.Join(names, ",")
 }
 
-// Token returns the fencing token shared by all members. It is greater than the token of every earlier lock with any of
+// Token returns the highest fencing token of the members. It is greater than the token of every earlier lock with any of
 // their names, under the assumptions of [redlock.Lock.Token].
 //
 // Token returns 0 if the multi-lock spans several Lockers, because each Locker obtains a separate token. Use the
@@ -104,13 +103,14 @@ func (lock *Lock) Token() uint64 {
 	if lock.isZero() {
 		return 0
 	}
-	first := lock.handles[0]
-	for _, member := range lock.handles[1:] {
-		if member.Lock().Table() != first.Lock().Table() {
+	var token uint64
+	for _, member := range lock.handles {
+		if member.Lock().Table() != lock.handles[0].Lock().Table() {
 			return 0
 		}
+		token = max(token, member.Token())
 	}
-	return first.Token()
+	return token
 }
 
 // SetMinHold calls [redlock.Lock.SetMinHold] on each member.
@@ -141,7 +141,10 @@ func (lock *Lock) forEachLock(f func(*held.Handle) error) error {
 		all.Go(func() { results[i] = f(member) })
 	}
 	all.Wait()
-	return cmp.Or(lock.Err(), lock.joinErrors(results))
+	if err := lock.Err(); err != nil && err != redlock.ErrClosed {
+		return err
+	}
+	return lock.joinErrors(results)
 }
 
 // joinErrors joins the members' errors, prefixing each with its lock name.
@@ -172,7 +175,7 @@ func (lock *Lock) Unlock(ctx context.Context) error {
 	}
 	cause := lock.expireIfDue()
 	if cause != redlock.ErrLost && lock.unlocked.Swap(true) {
-		return redlock.ErrReleased
+		return cmp.Or(cause, redlock.ErrReleased)
 	}
 	lock.lifetime.end(nil, redlock.ErrReleased)
 	// If one lock was lost, another goroutine may still be marking the others as lost. Finish that first.

@@ -2,6 +2,7 @@ package multilock_test
 
 import (
 	"context"
+	"fmt"
 	"runtime"
 	"strings"
 	"testing"
@@ -159,6 +160,22 @@ func TestUnreferencedMultiLockIsRenewed(t *testing.T) {
 		for _, s := range []site{a, b} {
 			require.NoError(t, s.locker.ForceUnlock(t.Context(), "lock:x"))
 			require.NoError(t, s.locker.ForceUnlock(t.Context(), "lock:y"))
+		}
+	})
+}
+
+// Each slot is taken on another node, so the permits are acquired one by one, and their tokens differ.
+func TestTokenOfPermitsIsTheHighest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fleet := redlocktest.New(t, 3, redlocktest.Piped())
+		locker := fleet.Locker(t)
+		for i, client := range fleet.Clients() {
+			require.NoError(t, client.Set(t.Context(), fmt.Sprint("p:{p}:permit:", i), "leftover", time.Minute).Err())
+		}
+		permits, err := multilock.Permits(locker.Semaphore("p", 3), 3).TryLock(t.Context())
+		require.NoError(t, err)
+		for _, permit := range permits.Locks() {
+			require.Equal(t, "a permit has a higher token", permit.Token() > permits.Token(), false)
 		}
 	})
 }

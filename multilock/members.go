@@ -27,15 +27,20 @@ type heldSet struct {
 
 // lifetime invalidates a multi-lock when any member is lost or released.
 type lifetime struct {
-	// ctx is cancelled when the multi-lock is lost or released, with the reason as its cause.
-	ctx     context.Context
-	cancel  context.CancelCauseFunc
-	locks   []*held.Lock
-	endOnce sync.Once
+	// ctx is cancelled when the multi-lock ends, or earlier if a member's Locker begins to close.
+	ctx    context.Context
+	cancel context.CancelCauseFunc
+	locks  []*held.Lock
 
-	// endedByLock is the member that invalidated the multi-lock, or nil if Unlock did. It is set before ctx is
-	// cancelled.
-	endedByLock *held.Lock
+	// ending is nil while all members are held.
+	ending atomic.Pointer[ending]
+}
+
+// ending says why a multi-lock is no longer held.
+type ending struct {
+	cause error
+	// member is the lock that was lost or released first, or nil if the multi-lock's Unlock came first.
+	member *held.Lock
 }
 
 // newHeldSet combines locks into a multi-lock, whose context inherits the values of ctx.
@@ -63,37 +68,43 @@ func (s *heldSet) makePublicLocks() {
 // the first call has an effect. If cause is ErrLost, all members are marked as lost. Otherwise the other members stay
 // held until Unlock.
 func (t *lifetime) end(endedBy *held.Lock, cause error) {
-	first := false
-	t.endOnce.Do(func() {
-		first = true
-		t.endedByLock = endedBy
-		t.cancel(cause)
-	})
-	if first {
+	if cause == redlock.ErrClosed && !endedBy.HasEnded() {
+		t.cancel(cause) // Close has only interrupted the member, which can still be lost or released.
+		return
+	}
+	isFirst := t.ending.CompareAndSwap(nil, &ending{cause: cause, member: endedBy})
+	t.cancel(t.ending.Load().cause)
+	if isFirst {
 		t.loseAllLocksIfSetIsLost()
 	}
 }
 
-// loseAllLocksIfSetIsLost marks all members as lost if the multi-lock is lost.
+// loseAllLocksIfSetIsLost marks all members as lost if the multi-lock has ended by a loss.
 func (t *lifetime) loseAllLocksIfSetIsLost() {
-	if context.Cause(t.ctx) != redlock.ErrLost {
+	end := t.ending.Load()
+	if end.cause != redlock.ErrLost {
 		return
 	}
 	for _, l := range t.locks {
-		l.Lose(fmt.Errorf("lock %q in the same multi-lock was lost", t.endedByLock.Name()))
+		l.Lose(fmt.Errorf("lock %q in the same multi-lock was lost", end.member.Name()))
 	}
 }
 
 // expireIfDue invalidates the multi-lock if a member has expired, without waiting for the member's timer. It returns
-// the reason why the multi-lock is no longer held, or nil while all members are held.
+// the reason why the holder must stop, or nil if it may continue.
 func (s *heldSet) expireIfDue() error {
-	if cause := context.Cause(s.lifetime.ctx); cause != nil {
-		return cause
+	t := s.lifetime
+	if t.ctx.Err() == nil {
+		i := held.FirstEnded(s.handles)
+		if i < 0 {
+			return nil
+		}
+		t.end(t.locks[i], s.handles[i].Err())
 	}
-	if i := held.FirstEnded(s.handles); i >= 0 {
-		s.lifetime.end(s.lifetime.locks[i], s.handles[i].Err())
+	if end := t.ending.Load(); end != nil {
+		return end.cause
 	}
-	return context.Cause(s.lifetime.ctx)
+	return redlock.ErrClosed
 }
 
 // setContext is the context of a multi-lock, and behaves like a single lock's context. Err checks the clock for

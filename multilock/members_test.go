@@ -27,10 +27,8 @@ func TestUnlockRacesWithMemberLoss(t *testing.T) {
 	for name, startRace := range map[string]func(f *lifetime){
 		"Unlock has marked the multi-lock as released": func(f *lifetime) { f.end(nil, redlock.ErrReleased) },
 		"the multi-lock is marked as lost, but its members are not": func(f *lifetime) {
-			f.endOnce.Do(func() {
-				f.endedByLock = f.locks[1]
-				f.cancel(redlock.ErrLost)
-			})
+			f.ending.Store(&ending{cause: redlock.ErrLost, member: f.locks[1]})
+			f.cancel(redlock.ErrLost)
 		},
 	} {
 		synctest.Test(t, func(t *testing.T) {

@@ -62,7 +62,7 @@ func (l *Locker) Release(ctx context.Context, name, value string) error {
 // If the lock was acquired with [Lease] and has not been detached, the original Lock is unaware of extensions made
 // through other Lockers. The keys are therefore left on the nodes when the original Lock expires. The original Lock
 // releases them only if [Lock.Unlock] is called, or if it expires after a failed call to [Lock.Extend] or
-// [Lock.ExtendFor].
+// [Lock.ExtendFor]. If it has a [MinHold], closing its Locker can also shorten the keys to that hold.
 func (l *Locker) Extend(ctx context.Context, name, value string, ttl time.Duration) (until time.Time, err error) {
 	defer runtime.KeepAlive(l)
 	return l.acquirer().Extend(ctx, strings.Clone(name), strings.Clone(value), ttl)

@@ -11,7 +11,9 @@ import (
 // calling fn.
 //
 // The context passed to fn is derived from ctx and inherits its deadline, error and cause. It is also cancelled if the
-// lock is lost or released, in which case its Err method returns context.Canceled and context.Cause reports the reason.
+// lock is lost or released or the Locker begins to close. Its Err method then returns context.Canceled, and
+// context.Cause reports the reason.
+//
 // fn must return when its context is cancelled. Cancelling ctx does not release the lock until fn has returned.
 //
 // Do normally returns the error from fn. There are two exceptions:

@@ -51,7 +51,7 @@ func (lock *Lock) Context() context.Context {
 // Err returns nil while the lock is held, and [ErrLost] or [ErrReleased] afterwards. It checks the local clock and
 // performs no I/O. Call it before each operation that requires the lock.
 //
-// Err returns [ErrClosed] as soon as the Locker begins to close, and so do Extend, Downgrade and Detach. The holder
+// Err returns [ErrClosed] as soon as the Locker begins to close, and so do Downgrade and Detach. The holder
 // should then stop and call Unlock. Afterwards, the error matches both ErrReleased and ErrClosed.
 func (lock *Lock) Err() error {
 	return lock.handle().Err()
@@ -101,10 +101,11 @@ func (lock *Lock) Until() time.Time {
 // lock. It is only needed for a [Lease], because other locks are renewed automatically. If too few nodes respond,
 // Extend retries until ctx is cancelled or the lock is lost.
 //
-// Two errors indicate that the lock is no longer held:
+// These errors indicate that the lock is no longer held:
 //
 //   - [ErrLost] if the lock has expired or too few nodes still store it. A lost lock cannot be recovered.
 //   - [ErrReleased] if the lock has already been released.
+//   - [ErrClosed] if [Locker.Close] has stopped waiting for Unlock.
 //
 // After any other error, the lock remains held at least until its previous deadline.
 //
@@ -159,7 +160,7 @@ func (lock *Lock) Downgrade(ctx context.Context) error {
 //
 // Detach can return the following errors:
 //
-//   - [ErrLost] or [ErrReleased] if the lock is no longer held. No value is returned.
+//   - [ErrLost], [ErrReleased] or [ErrClosed], as reported by [Lock.Err]. No value is returned.
 //   - [ErrConfig] if the lock has nested [Reentrant] handles, is a semaphore permit, or is being downgraded. The lock
 //     is unchanged.
 func (lock *Lock) Detach() (value string, err error) {

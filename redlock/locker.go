@@ -222,14 +222,14 @@ func isNil(v any) bool {
 // Close retries any releases that failed earlier, and waits for the releases as long as any node is responding.
 // Unresponsive nodes delay Close by at most two node timeouts, or three if other calls are still in progress.
 //
-// Close returns an [*UnreleasedError] that names the locks that it left to expire, except those whose [MinHold] was still
-// running. The error also names a lock whose release failed, if it may remain unavailable for longer than
+// Close returns an [*UnreleasedError] that names the locks that it left to expire, except those whose keys end about when
+// their [MinHold] does. It also names a lock whose release failed, if the lock may remain unavailable for longer than
 // [Locker.MaxTTL]. Leftover keys on a minority of the nodes do not cause an error; see [ReleaseAbandoned].
 //
-// Close can be called more than once, and from an observer, a logger or a function passed to Do. Every call blocks
-// until the Locker has shut down, even if Shutdown was called first, and returns the same result. Close waits up to two
-// seconds each for the observer and the logger to process pending output, but does not wait for a callback that has
-// been blocked for 250 ms.
+// Close can be called more than once. Every call blocks until the Locker has shut down, even if Shutdown was called
+// first, and returns the same result. A call from an observer, a logger or a function passed to Do does not deadlock,
+// but may keep a holder from unlocking in time. Close waits up to two seconds each for the observer and the logger to
+// process pending output, but does not wait for a callback that has been blocked for 250 ms.
 func (l *Locker) Close() error {
 	return l.engine().Close()
 }

@@ -7,8 +7,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/multilock"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/redlocktest"
 )
 
 // unlockWait is how long Close waits for Unlock.
@@ -104,6 +106,25 @@ func TestCloseKeepsTheMinHoldOfALockThatIsNotUnlocked(t *testing.T) {
 			c.assertElapsedBetween(freeAt-100*ms, freeAt+100*ms)
 		})
 	}
+	embeddedNodes(3).subtest(t, "far shorter than the lease", func(f *client) {
+		c := f.newDirectClient()
+		c.mustTryLockAndSleep(hourLease, redlock.MinHold(time.Minute))
+		c.requireUnreleased(c.Close(), "x")
+	})
+	embeddedNodes(3).subtest(t, "of a long lock", func(f *client) {
+		c := f.newDirectClient()
+		lock := c.mustTryLockAndSleep(hourLease, redlock.MinHold(2*time.Hour))
+		c.assertNoError(c.Close())
+		c.assertEqual("nodes with the value", len(c.nodesWithValue(lock.Value())), 3)
+		c.assertTrue((c.keyExpiry(node0)-2*time.Hour).Abs() < sec, "the key expires at %v", c.keyExpiry(node0))
+	})
+	embeddedNodes(3).subtest(t, "of a long lock that cannot be extended", func(f *client) {
+		c := f.newDirectClient()
+		lock := c.mustTryLockAndSleep(hourLease, redlock.MinHold(2*time.Hour))
+		c.applyToServers((*redlocktest.Node).Cut, node0, node1)
+		c.requireUnreleased(c.Close(), "x")
+		c.assertEqual("nodes with the value", len(c.nodesWithValue(lock.Value())), 3)
+	})
 	embeddedNodes(3).subtest(t, "over before Close", func(c *client) {
 		c.mustTryLockAndSleep(redlock.MinHold(sec))
 		time.Sleep(sec)
@@ -111,16 +132,16 @@ func TestCloseKeepsTheMinHoldOfALockThatIsNotUnlocked(t *testing.T) {
 	})
 }
 
-// An interrupted holder can give up its MinHold and release by value, but must not begin anything else.
+// An interrupted holder can extend its lock, give up its MinHold and release by value, but must not begin anything else.
 func TestCallsWhileCloseWaits(t *testing.T) {
 	modelNodes(3).run(t, func(c *client) {
 		lock := c.mustTryLockAndSleep(redlock.MinHold(time.Hour))
 		closed := c.startClose()
 		time.Sleep(sec)
-		c.assertErrorIs(lock.Extend(background), redlock.ErrClosed)
+		c.assertNoError(lock.Extend(background))
+		c.assertNoError(errOf(c.Extend(background, "x", lock.Value(), sec)))
 		c.assertErrorIs(lock.Downgrade(background), redlock.ErrClosed)
 		c.assertErrorIs(errOf(lock.Detach()), redlock.ErrClosed)
-		c.assertErrorIs(errOf(c.Extend(background, "x", lock.Value(), sec)), redlock.ErrClosed)
 		lock.SetMinHold(0)
 		c.assertNoError(c.Release(background, "x", lock.Value()))
 		c.assertNoError(closed())
@@ -128,7 +149,7 @@ func TestCallsWhileCloseWaits(t *testing.T) {
 	})
 }
 
-// The holder of a lost lock may rely on its Until too. Such a lock is not held, so Close does not name it.
+// The holder of a lost lock may rely on its Until too. Close names the lock unless a majority has refused it.
 func TestCloseKeepsTheKeysOfALostLock(t *testing.T) {
 	loseLock := func(c *client) *redlock.Lock {
 		lock := c.mustTryLockAndSleep()
@@ -148,6 +169,63 @@ func TestCloseKeepsTheKeysOfALostLock(t *testing.T) {
 		c.assertNoError(c.Close())
 		c.assertErrorIs(lock.Unlock(background), redlock.ErrLost)
 		c.assertEqual("releases", c.requestCount(node.Release), 0)
+	})
+	modelNodes(3).subtest(t, "of a multi-lock", func(c *client) {
+		set, err := multilock.New(c.Locker, "x", "y").TryLock(background, redlock.Lease(defaultTTL))
+		c.assertNoError(err)
+		time.Sleep(sec)
+		c.deleteKey("x")
+		c.assertErrorIs(set.Locks()[0].Extend(background), redlock.ErrLost)
+		c.requireUnreleased(c.Close(), "y")
+	})
+}
+
+func TestMultiLockWhileCloseWaits(t *testing.T) {
+	closeUnderSet := func(c *client) (set *multilock.Lock, closed func() error) {
+		set, err := multilock.New(c.Locker, "x", "y").TryLock(background)
+		c.assertNoError(err)
+		closed = c.startClose()
+		time.Sleep(sec)
+		c.assertErrorIs(set.Err(), redlock.ErrClosed)
+		return set, closed
+	}
+	modelNodes(3).subtest(t, "extended and unlocked", func(c *client) {
+		set, closed := closeUnderSet(c)
+		c.assertNoError(set.Extend(background))
+		c.assertNoError(set.Unlock(background))
+		c.assertErrorIs(set.Err(), redlock.ErrReleased, redlock.ErrClosed)
+		c.assertNoError(closed())
+	})
+	modelNodes(3).subtest(t, "lost", func(c *client) {
+		set, closed := closeUnderSet(c)
+		c.deleteKey("y")
+		c.assertErrorIs(set.Extend(background), redlock.ErrLost)
+		c.assertErrorContains(set.Reason(), `"y"`)
+		c.assertErrorIs(set.Unlock(background), redlock.ErrLost)
+		c.assertNoError(closed())
+	})
+	modelNodes(3).subtest(t, "unlocked too late", func(c *client) {
+		set, closed := closeUnderSet(c)
+		c.requireUnreleased(closed(), "x", "y")
+		for range 2 {
+			c.assertErrorIs(set.Unlock(background), redlock.ErrClosed)
+		}
+	})
+}
+
+// No other client is running, so the closing Locker itself must let each restarted node vote again.
+func TestLockSurvivesARollingRestartDuringShutdown(t *testing.T) {
+	embeddedNodes(3).run(t, func(f *client) {
+		c := f.newDirectClient()
+		lock := c.mustTryLockAndSleep()
+		closed := startCall(func(context.Context) error { return c.Shutdown(c.ctxWithTimeout(time.Hour)) })
+		for _, n := range c.embedded.Nodes() {
+			time.Sleep(30 * sec)
+			c.assertNoError(n.RestartEmpty())
+		}
+		time.Sleep(30 * sec)
+		c.unlock(lock)
+		c.assertNoError(closed())
 	})
 }
 

@@ -118,7 +118,7 @@ func (e *Engine) ReleaseAllAndClose() error {
 }
 
 // beginShutdown marks the Locker as closed and starts the shutdown, unless that has been done. From then on no new
-// attempt, held lock or catch-up job can begin. Every waiting call wakes up and undoes its own attempt.
+// attempt or held lock can begin. Every waiting call wakes up and undoes its own attempt.
 func (e *Engine) beginShutdown() {
 	e.shutdown.beginOnce.Do(func() {
 		close(e.closing)
@@ -132,6 +132,7 @@ func (e *Engine) runShutdown() {
 	e.parts.Held.Interrupt()
 	e.parts.Waiters.Close()
 	e.awaitUnlocks()
+	e.parts.Fleet.StopCatchUps()
 	e.finishReleases()
 	close(s.releasesDone)
 	e.waitOutOutage()

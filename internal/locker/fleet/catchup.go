@@ -12,12 +12,12 @@ import (
 )
 
 // CatchUp starts a background job that lets node i vote again after its quarantine, unless such a job is
-// running already. It returns a channel that is closed when the job ends. A closed Locker starts no job,
-// and the channel may then be nil.
+// running already. It returns a channel that is closed when the job ends. After StopCatchUps it starts no
+// job, and the channel may then be nil.
 func (a *Admin) CatchUp(i int) <-chan struct{} {
 	a.catchUpMu.Lock()
 	defer a.catchUpMu.Unlock()
-	if running := a.catchUpDoneByNode[i]; running != nil || a.group.Closed() {
+	if running := a.catchUpDoneByNode[i]; running != nil || a.isStopped {
 		return running
 	}
 	done := make(chan struct{})
@@ -30,6 +30,13 @@ func (a *Admin) CatchUp(i int) <-chan struct{} {
 		close(done)
 	}()
 	return done
+}
+
+// StopCatchUps prevents new jobs. A closing Locker needs them for as long as it renews locks.
+func (a *Admin) StopCatchUps() {
+	a.catchUpMu.Lock()
+	defer a.catchUpMu.Unlock()
+	a.isStopped = true
 }
 
 // Rejoin brings restarted nodes back. It starts the quarantine of nodes that have lost their data, and waits until

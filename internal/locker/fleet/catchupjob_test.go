@@ -160,7 +160,7 @@ func TestCatchUpThatCannotSucceedEndsInTime(t *testing.T) {
 			refuseWithTooFewVoters(f)
 			time.AfterFunc(time.Millisecond, func() { close(f.closing) })
 		}, 1, time.Millisecond},
-		"the Locker is closed": {func(f *stubFleet) { close(f.closing) }, 0, 0},
+		"the Locker has stopped renewing": {func(f *stubFleet) { f.StopCatchUps() }, 0, 0},
 	} {
 		runInVirtualTime(t, name, func(t *testing.T) {
 			f := newFleetWithNodeBehind(3)

@@ -38,8 +38,11 @@ type Admin struct {
 	group  *broadcast.Group
 	tokens *tokens.Proposer
 
-	// catchUpMu guards catchUpDoneByNode and placeholderCopyByNode.
+	// catchUpMu guards isStopped, catchUpDoneByNode and placeholderCopyByNode.
 	catchUpMu sync.Mutex
+
+	// isStopped is set by StopCatchUps.
+	isStopped bool
 
 	// catchUpDoneByNode maps the index of each node that is catching up to a channel that is closed when that job ends.
 	catchUpDoneByNode map[int]chan struct{}

@@ -48,14 +48,14 @@ func (l *Lock) ExtendByValue(ctx context.Context, ttl time.Duration) (time.Time,
 	if err == nil {
 		return h.Until(), nil
 	}
-	if h.Err() != nil {
+	if l.HasEnded() {
 		return time.Time{}, l.errorForValue()
 	}
 	return time.Time{}, err
 }
 
 // mayLeaveKeysLocked reports whether the keys are left to expire. That is so if Close has stopped waiting for Unlock,
-// unless placeholders replace them.
+// unless prepareMinHoldLocked has arranged for placeholders to replace them.
 //
 // It is also so if the lock has run out, and was not being renewed. Another Locker may have extended it by its value, so
 // a release could end a lock that somebody relies on. If nobody has extended the keys, they expire by themselves after
@@ -84,7 +84,7 @@ func (l *Lock) LeavesKeys() bool {
 	return l.leavesKeys
 }
 
-// errorForValue returns the error for a call with the value of a lock that has ended, or that Close has interrupted.
+// errorForValue returns the error for a call with the value of a lock that has ended.
 func (l *Lock) errorForValue() error {
 	l.mu.Lock()
 	final := l.state
@@ -92,7 +92,7 @@ func (l *Lock) errorForValue() error {
 	switch final {
 	case stateLost:
 		return l.LossError()
-	case stateHeld, stateDowngrading, stateClosed:
+	case stateClosed:
 		return errs.ErrClosed
 	case stateDetached:
 		return errs.Because(errs.ErrNoQuorum, "the lock was detached during the call: try again")

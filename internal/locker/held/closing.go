@@ -3,8 +3,10 @@ package held
 import (
 	"context"
 
+	"github.com/quorumlock/redlock/internal/locker/claim"
 	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/internal/locker/event"
+	"github.com/quorumlock/redlock/quorum"
 )
 
 // A Locker closes its locks in two steps. Interrupt asks the holders to stop, while their locks stay held and renewed.
@@ -48,10 +50,20 @@ func (l *Lock) interrupt() {
 	}
 	l.interruptedAt = l.now()
 	l.cancelContextsLocked()
+	l.extendToEndOfMinHoldLocked()
 	onCancel := l.onCancel
 	l.mu.Unlock()
 	if onCancel != nil {
 		onCancel(l, errs.ErrClosed)
+	}
+}
+
+// extendToEndOfMinHoldLocked gives a long lock its MinHold in case it is never unlocked. LeaveAll reports a failure.
+func (l *Lock) extendToEndOfMinHoldLocked() {
+	holdEnd := l.acquiredAt.Add(l.minHold)
+	if l.claim.MayBeListedLocked() && holdEnd.After(l.validUntil) {
+		h := &Handle{lock: l}
+		go h.ExtendFor(eventContext{context.WithoutCancel(l.ctx)}, holdEnd.Sub(l.interruptedAt))
 	}
 }
 
@@ -69,30 +81,46 @@ func (t *Table) Names() []string {
 
 func (l *Lock) nameOnNodes() string { return l.settings().Keys.Name(l.Claim().Key()) }
 
-// LeaveAll ends the locks that have not been unlocked, and leaves their keys to expire. It returns the names of the
-// locks that were still held, unless a MinHold was meant to keep them taken. The events go to the queue, because an
-// observer could block the caller.
+// LeaveAll ends the locks that have not been unlocked, and leaves their keys to expire. It returns the names that stay
+// taken although the application has not asked for that. The events go to the queue, because an observer could block the
+// caller.
 func (t *Table) LeaveAll(events *event.Queue) (names []string) {
 	for _, l := range t.Locks() {
 		wasHeld := l.endWithoutReleasingKeys(stateClosed, nil)
 		l.mu.Lock()
 		// The holder of a lost lock may rely on its validity too, until it calls Unlock.
-		l.isAbandoned = l.state == stateLost && !l.expiredLocked()
-		hadRunningMinHold := l.minHold > l.interruptedAt.Sub(l.acquiredAt)
+		l.isAbandoned = l.state == stateLost && !l.expiredLocked() && !l.keysReleased
 		l.mu.Unlock()
 		l.releaseKeys()
-		if !wasHeld {
-			continue
-		}
 		last := event.Event{Kind: event.LockDetached}
-		if !hadRunningMinHold {
+		if l.blocksNameUnexpectedly() {
 			names = append(names, l.nameOnNodes())
 			last.Err = errLeftToExpire
 		}
-		events.Add(func() { l.emit(eventContext{l.ctx}, last) })
+		if wasHeld {
+			events.Add(func() { l.emit(eventContext{l.ctx}, last) })
+		}
 	}
 	t.StopTimers()
 	return names
+}
+
+// blocksNameUnexpectedly reports whether LeaveAll has left keys that keep other clients out, apart from those that end
+// about when a MinHold does.
+func (l *Lock) blocksNameUnexpectedly() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.isAbandoned {
+		wasRefused := l.loss.failedBid != nil && l.loss.failedBid.OutcomeLocked() == quorum.Held
+		return !wasRefused && l.loss.cause != claim.ErrRevoked
+	}
+	if l.state != stateClosed || l.claim.MinHold() != nil {
+		return false
+	}
+	holdEnd := l.acquiredAt.Add(l.minHold)
+	endsTooEarly := holdEnd.Sub(l.validUntil) > l.settings().Drift(max(l.minHold, l.ttl))
+	endsTooLate := l.validUntil.Sub(holdEnd) > max(l.table.group.MaxTTL(), l.settings().TTL)
+	return !holdEnd.After(l.interruptedAt) || endsTooEarly || endsTooLate
 }
 
 // ReleaseAll releases all locks of a closed Locker, even if their holders are still working. Only the cleanup of a test

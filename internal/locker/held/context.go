@@ -23,9 +23,9 @@ func (h *Handle) Context() context.Context {
 	return handleContext{handle: h}
 }
 
-// contextWithoutHandle returns the context of this handle, and creates it at the first call. The result is not
-// wrapped in a handleContext, so it does not refer to the handle.
-func (h *Handle) contextWithoutHandle() context.Context {
+// baseContext returns the context of this handle, and creates it at the first call. Unlike a
+// handleContext, the result neither reads the clock nor carries the handle.
+func (h *Handle) baseContext() context.Context {
 	h.ctxOnce.Do(func() {
 		// Nest has already set the context of a nested handle.
 		if h.ctx == nil {
@@ -44,17 +44,17 @@ type handleContext struct{ handle *Handle }
 func (handleContext) Deadline() (time.Time, bool) { return time.Time{}, false }
 
 func (c handleContext) Err() error {
-	ctx := c.handle.contextWithoutHandle()
+	ctx := c.handle.baseContext()
 	if ctx.Err() == nil {
 		_ = c.handle.lock.expireIfDue()
 	}
 	return ctx.Err()
 }
 
-func (c handleContext) Done() <-chan struct{} { return c.handle.contextWithoutHandle().Done() }
+func (c handleContext) Done() <-chan struct{} { return c.handle.baseContext().Done() }
 
 func (c handleContext) Value(key any) any {
-	return ContextValue(c.handle.contextWithoutHandle(), key, c.handle)
+	return ContextValue(c.handle.baseContext(), key, c.handle)
 }
 
 // nestedContext is the context of a handle that a Reentrant call has added to a held lock. It ends when the
@@ -117,7 +117,7 @@ func (t *Table) HandlesIn(ctx context.Context, name string, permit bool) []*Hand
 		if found == nil {
 			return handles
 		}
-		ctx = found[0].contextWithoutHandle()
+		ctx = found[0].baseContext()
 		handles = append(handles, slices.DeleteFunc(found, hasEnded)...)
 	}
 }

@@ -90,7 +90,7 @@ func (l *Lock) runDowngradeRounds(ctx context.Context, bid *claim.Bid) *claim.Bi
 		select {
 		case <-bid.Decided():
 		case <-ctx.Done():
-		case <-l.ctx.Done():
+		case <-l.Ended():
 		}
 		if !l.mayWaitForSlotMove(bid) {
 			return bid
@@ -98,7 +98,7 @@ func (l *Lock) runDowngradeRounds(ctx context.Context, bid *claim.Bid) *claim.Bi
 		select {
 		case <-time.After(l.extendBackoff(attempt)):
 		case <-ctx.Done():
-		case <-l.ctx.Done():
+		case <-l.Ended():
 		}
 		if ctx.Err() != nil {
 			return bid

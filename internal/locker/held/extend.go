@@ -41,7 +41,7 @@ func (h *Handle) ExtendFor(ctx context.Context, d time.Duration) error {
 // extend extends the lock by ttl. As far as policy allows, it tries again until a majority confirms, the lock ends,
 // ctx ends, or the nodes fail permanently.
 func (h *Handle) extend(ctx context.Context, ttl time.Duration, policy retryPolicy) error {
-	if err := h.Err(); err != nil {
+	if err := h.errIfEnded(); err != nil {
 		return err
 	}
 	l := h.lock
@@ -61,11 +61,11 @@ func (h *Handle) extend(ctx context.Context, ttl time.Duration, policy retryPoli
 		case <-bid.Decided():
 		case <-ctx.Done():
 			return errs.GaveUp(ctx, lastResult)
-		case <-l.ctx.Done():
-			return h.Err()
+		case <-l.Ended():
+			return h.errIfEnded()
 		}
 		if conclusive := l.applyExtension(ctx, bid); conclusive {
-			return h.Err()
+			return h.errIfEnded()
 		}
 		t := bid.Tally()
 		if t.FailedPermanently() {
@@ -86,8 +86,8 @@ func (h *Handle) extend(ctx context.Context, ttl time.Duration, policy retryPoli
 		select {
 		case <-time.After(l.extendBackoff(attempt)):
 		case <-ctx.Done():
-		case <-l.ctx.Done():
-			return h.Err()
+		case <-l.Ended():
+			return h.errIfEnded()
 		}
 	}
 	return errs.GaveUp(ctx, lastResult)

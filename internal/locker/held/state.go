@@ -64,6 +64,20 @@ func (l *Lock) HasEnded() bool {
 	return l.state.ended()
 }
 
+// Ended returns a channel that is closed when HasEnded becomes true. The channel is made at the first call, because
+// few locks need one.
+func (l *Lock) Ended() <-chan struct{} {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.ended == nil {
+		l.ended = make(chan struct{})
+		if l.state.ended() {
+			close(l.ended)
+		}
+	}
+	return l.ended
+}
+
 // transitionLocked changes the state, and returns false if next may not follow the present state.
 func (l *Lock) transitionLocked(next state) bool {
 	if !slices.Contains(allowedNextStates[l.state], next) {
@@ -112,6 +126,9 @@ func (l *Lock) endWithoutReleasingKeys(final state, lossCause error) bool {
 		l.recordLossLocked(lossCause)
 	}
 	l.cancelContextsLocked()
+	if l.ended != nil {
+		close(l.ended)
+	}
 	l.stopShortRenewalsLocked()
 	onCancel := l.onCancel
 	l.mu.Unlock()
