@@ -23,7 +23,7 @@ type meters struct {
 	acquire, wait, renew, release, held metric.Float64Histogram
 	acquiring, waiting, holding         metric.Int64UpDownCounter
 	overloaded                          metric.Int64UpDownCounter
-	lost, forgotten, writtenBack        metric.Int64Counter
+	lost, writtenBack                   metric.Int64Counter
 	nodeEvents                          metric.Int64Counter
 }
 
@@ -64,7 +64,6 @@ func (m *meters) make(meter metric.Meter, reportNodesIn func(redlock.EventKind) 
 	updown(&m.holding, "redlock.lock.active", "{lock}", "Number of locks currently held.")
 	updown(&m.overloaded, "redlock.locker.overloaded", "{locker}", "Number of Lockers rejecting new locks because renewals are behind schedule.")
 	counter(&m.lost, "redlock.lock.lost", "{lock}", "Number of locks lost before they were released.")
-	counter(&m.forgotten, "redlock.lock.forgotten", "{lock}", "Number of locks garbage collected without a call to Unlock.")
 	counter(&m.writtenBack, "redlock.token.written_back", "{token}", "Number of fencing tokens that required a second round trip.")
 	counter(&m.nodeEvents, "redlock.node.events", "{event}", "Number of node health events.")
 	nodeGauge(redlock.NodeUp, "redlock.node.up", "1 if the node is voting, 0 if it is down or quarantined.")
@@ -99,7 +98,7 @@ func (m *meters) count(ctx context.Context, e redlock.Event, labels []attribute.
 	switch e.Kind {
 	case redlock.AcquireStarted:
 		m.acquiring.Add(ctx, 1, with())
-		for _, c := range []metric.Int64Counter{m.lost, m.forgotten, m.writtenBack} {
+		for _, c := range []metric.Int64Counter{m.lost, m.writtenBack} {
 			c.Add(ctx, 0, with()) // Start the series at 0, so that the first event shows as an increase.
 		}
 	case redlock.AcquireEnded:
@@ -117,23 +116,16 @@ func (m *meters) count(ctx context.Context, e redlock.Event, labels []attribute.
 		m.writtenBack.Add(ctx, 1, with())
 	case redlock.RenewEnded:
 		recordDuration(m.renew, e.Duration)
-	case redlock.LockForgotten:
-		m.forgotten.Add(ctx, 1, with())
 	case redlock.LockLost:
 		m.lost.Add(ctx, 1, with())
 		recordLockEnd("lost")
 	case redlock.LockDetached:
 		recordLockEnd("detached")
 	case redlock.ReleaseEnded:
-		if !releasedByClose(e) { // A release by Close has no Unlock call to measure.
-			recordDuration(m.release, e.Duration)
-		}
+		recordDuration(m.release, e.Duration)
 		recordLockEnd("released")
 	}
 }
-
-// releasedByClose reports whether the lock was released by Close.
-func releasedByClose(e redlock.Event) bool { return errors.Is(e.Err, redlock.ErrClosed) }
 
 func (m *meters) countNode(ctx context.Context, e redlock.Event) {
 	what := map[redlock.EventKind]string{

@@ -23,7 +23,6 @@
 //	redlock.lock.duration       histogram  how long locks were held              redlock.lock.end
 //	redlock.lock.active         up-down    locks currently held
 //	redlock.lock.lost           counter    locks lost before their release
-//	redlock.lock.forgotten      counter    locks garbage collected while held
 //	redlock.token.written_back  counter    tokens needing a second round trip
 //	redlock.locker.overloaded   up-down    Lockers rejecting new locks
 //	redlock.node.up             gauge      1 if the node is voting, otherwise 0  redlock.node.name
@@ -31,8 +30,9 @@
 //	redlock.node.events         counter    node events (down, up, quarantined…)  redlock.node.name, redlock.node.event
 //
 // The error.type attribute is set only on failure. Its value is held, no_quorum, overloaded, lost, closed, canceled,
-// timeout or _OTHER. The redlock.lock.end attribute is released, lost or detached. By default, lock names are not used
-// as metric attributes because their cardinality is unbounded. See [WithNames].
+// timeout or _OTHER. The redlock.lock.end attribute is released, lost or detached. A lock that Close leaves to expire
+// counts as detached. By default, lock names are not used as metric attributes because their cardinality is unbounded.
+// See [WithNames].
 //
 // # Spans
 //

@@ -132,11 +132,10 @@ func TestEventSequences(t *testing.T) {
 			event{Kind: redlock.AcquireEnded, Token: 8},
 			event{Kind: redlock.LockDetached, Token: 8, Held: time.Hour},
 			event{Kind: redlock.RenewEnded, Token: 8, Duration: time.Minute})
-		// The lock is garbage collected and then released by Close, which creates no release span.
+		// Close leaves the lock to expire, which creates no release span.
 		emitLockEvents("closed/1",
 			event{Kind: redlock.AcquireEnded, Token: 9},
-			event{Kind: redlock.LockForgotten, Token: 9},
-			event{Kind: redlock.ReleaseEnded, Token: 9, Err: redlock.ErrClosed})
+			event{Kind: redlock.LockDetached, Token: 9, Err: redlock.ErrClosed})
 		// Invalid UTF-8 is replaced, because it would make an exporter drop the whole batch.
 		emitLockEvents("caf\xe9",
 			event{Kind: redlock.WaitStarted},
@@ -251,5 +250,29 @@ func TestLocker(t *testing.T) {
 		)
 		require.NoError(f, other.Close())
 		f.requireTelemetry("no redlock.node.up…", "no redlock.node.quarantined…")
+	})
+}
+
+// A lock that Close has left to expire still blocks other clients, so even a late Unlock must not report a release.
+func TestOnlyAnUnlockInTimeCountsAsARelease(t *testing.T) {
+	runWithObserver(t, func(f *fixture) {
+		locker := redlocktest.New(f, 3, redlocktest.Piped()).Locker(f, redlock.WithObserver(f.observe))
+		punctual, err := locker.Lock(f.request, "punctual")
+		require.NoError(f, err)
+		late, err := locker.Lock(f.request, "late")
+		require.NoError(f, err)
+		time.AfterFunc(time.Second, func() { _ = punctual.Unlock(f.request) })
+		require.ErrorContains(f, locker.Close(), "late")
+		require.ErrorIs(f, late.Unlock(f.request), redlock.ErrClosed)
+		f.requireTelemetry(
+			"… redlock.release{…name=punctual…} …",
+			"no … redlock.release{…name=late…} …",
+			"redlock.release.duration{} 1 …",
+			"no redlock.release.duration{error.type=…",
+			"redlock.lock.duration{…=released} 1 in 1 s",
+			"redlock.lock.duration{…=detached} 1 in 2 s",
+			"redlock.lock.active{} 0",
+			"redlock.lock.lost{} 0",
+		)
 	})
 }

@@ -46,9 +46,7 @@ func (o *observer) trace(ctx context.Context, e redlock.Event) {
 	case redlock.LockLost:
 		o.recordFinishedSpan(ctx, "redlock.loss", e, r)
 	case redlock.ReleaseEnded:
-		if !releasedByClose(e) {
-			o.recordFinishedSpan(ctx, "redlock.release", e, r)
-		}
+		o.recordFinishedSpan(ctx, "redlock.release", e, r)
 	}
 }
 

@@ -130,21 +130,6 @@ groups:
   # scrape of a process, so the second half of each expression matches new series that start above zero.
   - name: redlock-events
     rules:
-      - alert: RedlockLockForgotten
-        expr: |
-          increase(redlock_locks_forgotten_total[15m]) > 0
-          or (
-            redlock_locks_forgotten_total > 0
-            unless last_over_time(redlock_locks_forgotten_total[1h] offset 15m)
-          )
-        labels:
-          severity: warning
-        annotations:
-          summary: "A lock on {{ $labels.instance }} was garbage collected without a call to Unlock."
-          description: >-
-            This is an application bug. Find the lock name in the logs, and use Do or defer Unlock.
-          runbook_url: https://github.com/quorumlock/redlock/blob/main/docs/operations.md#lost-locks
-
       # Close can emit this event after the last scrape of a process, so also check the logs.
       - alert: RedlockReleaseAbandoned
         expr: |

@@ -8,18 +8,17 @@
 //
 // # Metrics
 //
-//	Name                           Type       Description                           Labels
-//	redlock_acquire_seconds        histogram  latency of Lock, TryLock and similar  outcome
-//	redlock_waiters                gauge      calls waiting for a lock
-//	redlock_locks_held             gauge      locks currently held
-//	redlock_hold_seconds           histogram  how long locks were held
-//	redlock_locks_lost_total       counter    locks lost before their release
-//	redlock_locks_forgotten_total  counter    locks garbage collected while held
-//	redlock_renewals_total         counter    renewal and Extend attempts           outcome
-//	redlock_lockers_overloaded     gauge      Lockers rejecting new locks
-//	redlock_node_up                gauge      1 if the node is voting, otherwise 0  node
-//	redlock_node_quarantined       gauge      1 if reachable but quarantined        node
-//	redlock_node_events_total      counter    node health events                    node, event
+//	Name                        Type       Description                           Labels
+//	redlock_acquire_seconds     histogram  latency of Lock, TryLock and similar  outcome
+//	redlock_waiters             gauge      calls waiting for a lock
+//	redlock_locks_held          gauge      locks currently held
+//	redlock_hold_seconds        histogram  how long locks were held
+//	redlock_locks_lost_total    counter    locks lost before their release
+//	redlock_renewals_total      counter    renewal and Extend attempts           outcome
+//	redlock_lockers_overloaded  gauge      Lockers rejecting new locks
+//	redlock_node_up             gauge      1 if the node is voting, otherwise 0  node
+//	redlock_node_quarantined    gauge      1 if reachable but quarantined        node
+//	redlock_node_events_total   counter    node health events                    node, event
 //
 // # Labels
 //
@@ -75,7 +74,6 @@ type Metrics struct {
 	held        *prometheus.GaugeVec
 	holds       *prometheus.HistogramVec
 	lost        *prometheus.CounterVec
-	forgotten   *prometheus.CounterVec
 	renewals    *prometheus.CounterVec
 	overloaded  prometheus.Gauge
 	nodeUp      *prometheus.GaugeVec
@@ -109,7 +107,6 @@ func New(opts ...Option) *Metrics {
 	m.waiting = gauge("redlock_waiters", "Number of calls waiting for a lock.", labels)
 	m.held = gauge("redlock_locks_held", "Number of locks currently held.", labels)
 	m.lost = counter("redlock_locks_lost_total", "Number of locks lost before they were released.", labels)
-	m.forgotten = counter("redlock_locks_forgotten_total", "Number of locks garbage collected without a call to Unlock.", labels)
 	m.renewals = counter("redlock_renewals_total", "Number of attempts to renew or extend a lock.", outcome)
 	m.overloaded = prometheus.NewGauge(prometheus.GaugeOpts{
 		Name: "redlock_lockers_overloaded", Help: "Number of Lockers rejecting new locks because renewals are behind schedule."})
@@ -133,7 +130,6 @@ func (m *Metrics) initSeries(lock ...string) {
 	m.held.WithLabelValues(lock...)
 	m.holds.WithLabelValues(lock...)
 	m.lost.WithLabelValues(lock...)
-	m.forgotten.WithLabelValues(lock...)
 }
 
 // toValidUTF8 replaces invalid UTF-8, which makes the Prometheus client panic if it appears in a label.
@@ -141,7 +137,7 @@ func toValidUTF8(text string) string { return strings.ToValidUTF8(text, "\uFFFD"
 
 func (m *Metrics) collectors() []prometheus.Collector {
 	return []prometheus.Collector{
-		m.acquired, m.waiting, m.held, m.holds, m.lost, m.forgotten, m.renewals, m.overloaded,
+		m.acquired, m.waiting, m.held, m.holds, m.lost, m.renewals, m.overloaded,
 		m.nodeUp, m.quarantined, m.nodeEvents,
 	}
 }
@@ -195,8 +191,6 @@ func (m *Metrics) observeLock(e redlock.Event) {
 		m.waiting.WithLabelValues(lock...).Dec()
 	case redlock.RenewEnded:
 		m.renewals.WithLabelValues(append([]string{outcome(e.Err)}, lock...)...).Inc()
-	case redlock.LockForgotten:
-		m.forgotten.WithLabelValues(lock...).Inc()
 	case redlock.LockLost:
 		m.lost.WithLabelValues(lock...).Inc()
 		m.observeLockEnd(e, lock)

@@ -7,6 +7,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
@@ -14,6 +15,8 @@ import (
 	redlockprometheus "github.com/quorumlock/redlock/prometheus"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
+
+	_ "github.com/quorumlock/redlock/internal/test/racecrash" // prevents synctest crashes under -race
 )
 
 // metricsWithSampleEvents returns a collector that has observed a fixed list of node events and events of lock
@@ -53,7 +56,6 @@ func metricsWithSampleEvents(opts ...redlockprometheus.Option) *redlockprometheu
 		{Kind: redlock.RenewEnded},
 		{Kind: redlock.RenewEnded, Err: redlock.ErrLost},
 		{Kind: redlock.RenewEnded, Err: redlock.ErrClosed},
-		{Kind: redlock.LockForgotten},
 		{Kind: redlock.LockLost, Held: 2 * time.Second},
 		{Kind: redlock.LockDetached},
 		{Kind: redlock.ReleaseEnded},
@@ -110,22 +112,19 @@ func TestQuarantineGauge(t *testing.T) {
 	}
 }
 
-// The gauges reflect a real Locker's lock and nodes. After Close, no lock is held and the node gauges are removed.
+// The gauges reflect a real Locker's lock and nodes. Close removes the node gauges, and a lock that it leaves to expire
+// no longer counts as held.
 func TestLocker(t *testing.T) {
-	m := redlockprometheus.New()
-	locker, err := redlock.Open(redlocktest.New(t, 3).URLs(),
-		redlock.WithNodeNames("a", "b", "c"), redlock.WithNodeTimeout(3*time.Second), redlock.WithObserver(m.Observe))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer locker.Close()
-	if err := locker.Bootstrap(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := locker.Lock(t.Context(), "order/42"); err != nil {
-		t.Fatal(err)
-	}
-	assertMatchesGoldenFile(t, m, "held.txt", "redlock_locks_held", "redlock_node_up")
-	locker.Close()
-	assertMatchesGoldenFile(t, m, "closed.txt", "redlock_locks_held", "redlock_node_up", "redlock_node_quarantined")
+	synctest.Test(t, func(t *testing.T) {
+		m := redlockprometheus.New()
+		fleet := redlocktest.New(t, 3, redlocktest.Piped())
+		locker := fleet.Locker(t, redlock.WithNodeNames("a", "b", "c"), redlock.WithObserver(m.Observe))
+		if _, err := locker.Lock(t.Context(), "order/42"); err != nil {
+			t.Fatal(err)
+		}
+		synctest.Wait()
+		assertMatchesGoldenFile(t, m, "held.txt", "redlock_locks_held", "redlock_node_up")
+		locker.Close()
+		assertMatchesGoldenFile(t, m, "closed.txt", "redlock_locks_held", "redlock_node_up", "redlock_node_quarantined")
+	})
 }

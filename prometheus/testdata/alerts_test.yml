@@ -12,7 +12,6 @@ tests:
       - {series: 'redlock_acquire_seconds_count{outcome="held"}', values: '0+100x20'}
       - {series: 'redlock_acquire_seconds_count{outcome="no_quorum"}', values: '0x20'}
       - {series: 'redlock_lockers_overloaded', values: '0x20'}
-      - {series: 'redlock_locks_forgotten_total', values: '0x20'}
       - {series: 'redlock_node_events_total{node="a",event="guard_bypassed"}', values: '0x20'}
       - {series: 'redlock_node_events_total{node="a",event="has_replicas"}', values: '0x20'}
       - {series: 'redlock_node_events_total{node="a",event="may_evict"}', values: '0x20'}
@@ -333,14 +332,12 @@ tests:
   - name: single events in a running process
     interval: 1m
     input_series:
-      - {series: 'redlock_locks_forgotten_total', values: '0x20 1x20'}
       - {series: 'redlock_node_events_total{node="a",event="release_abandoned"}', values: '0x20 1x20'}
       - {series: 'redlock_node_events_total{node="a",event="settled_by_clock"}', values: '0x20 1x20'}
     promql_expr_test:
       - expr: *firing
         eval_time: 22m
         exp_samples:
-          - {labels: '{alertname="RedlockLockForgotten"}', value: 1}
           - {labels: '{alertname="RedlockReleaseAbandoned"}', value: 1}
           - {labels: '{alertname="RedlockTokensDependOnClocks"}', value: 1}
       - expr: *firing
@@ -350,14 +347,12 @@ tests:
   - name: single events before the first scrape
     interval: 1m
     input_series:
-      - {series: 'redlock_locks_forgotten_total', values: '1x20'}
       - {series: 'redlock_node_events_total{node="a",event="release_abandoned"}', values: '1x20'}
       - {series: 'redlock_node_events_total{node="a",event="settled_by_clock"}', values: '1x20'}
     promql_expr_test:
       - expr: *firing
         eval_time: 1m
         exp_samples:
-          - {labels: '{alertname="RedlockLockForgotten"}', value: 1}
           - {labels: '{alertname="RedlockReleaseAbandoned"}', value: 1}
           - {labels: '{alertname="RedlockTokensDependOnClocks"}', value: 1}
       - expr: *firing
@@ -367,7 +362,6 @@ tests:
   - name: a gap in the scrapes does not repeat old events
     interval: 1m
     input_series:
-      - {series: 'redlock_locks_forgotten_total', values: '1x20 stale _x20 1x20'}
       - {series: 'redlock_node_events_total{node="a",event="release_abandoned"}', values: '1x20 stale _x20 1x20'}
       - {series: 'redlock_node_events_total{node="a",event="settled_by_clock"}', values: '1x20 stale _x20 1x20'}
     promql_expr_test:
