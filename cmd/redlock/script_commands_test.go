@@ -196,6 +196,7 @@ func (s *script) startNodes(count int, kinds []string) {
 // requireAcquired checks the result of an acquisition, waits until the lock is on all running nodes rather than just a
 // majority, and sets the variables that describe the lock.
 func (s *script) requireAcquired(lock *redlock.Lock, err error) {
+	s.t.Cleanup(func() { _ = lock.Unlock(s.t.Context()) })
 	require.NoError(s.t, err)
 	pattern := lock.Name() + "*"
 	for _, n := range s.nodesWithAllLocks() {

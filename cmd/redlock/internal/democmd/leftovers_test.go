@@ -36,8 +36,9 @@ func TestLeftovers(t *testing.T) {
 
 	reader, err := locker.RLock(ctx, sharedName, redlock.Meta("demo-reads"))
 	require.NoError(t, err)
-	_, err = locker.Semaphore(semaphoreName, semaphorePermits).Acquire(ctx, redlock.Meta("demo-permit"))
+	permit, err := locker.Semaphore(semaphoreName, semaphorePermits).Acquire(ctx, redlock.Meta("demo-permit"))
 	require.NoError(t, err)
+	defer permit.Unlock(ctx)
 	require.Eventually(t, clitest.HangTimeout, "all nodes have both locks", func() bool {
 		return copies(sharedName) == 3 && copies(semaphoreName+":*") == 3
 	})

@@ -101,17 +101,17 @@ func (c *Command) acquireRunAndRelease(streams cli.Streams, received chan os.Sig
 	}
 
 	outcome, lossErr := c.runJob(path, lockers, held, received, progress, printer.lines)
+	var minHoldErr error
 	if outcome.Started && lossErr == nil && !wasInterrupted(outcome) && time.Now().Before(minHoldEnd) {
-		if err := c.completeMinHold(lockers, held, minHoldEnd, outcome.StopRequested, received, progress); err != nil {
-			c.warnOfUnreleased(lockers, c.shutDown(lockers, releaseWait, received), printer.lines)
-			printer.flushAndClose()
-			return streams.Failf(outcome.ExitStatus, "%v; the command had already exited with status %d, "+
-				"but other clients may acquire the lock before --min-hold has elapsed", err, outcome.ExitStatus)
-		}
+		minHoldErr = c.completeMinHold(lockers, held, minHoldEnd, outcome.StopRequested, received, progress)
 	}
 	// The release comes before any output, because standard error may block.
 	releaseErr := c.releaseAndShutDown(lockers, held, received, printer.lines)
 	printer.flushAndClose()
+	if minHoldErr != nil {
+		return streams.Failf(outcome.ExitStatus, "%v; the command had already exited with status %d, "+
+			"but other clients may acquire the lock before --min-hold has elapsed", minHoldErr, outcome.ExitStatus)
+	}
 	return c.reportOutcome(streams, outcome, lossErr, releaseErr)
 }
 

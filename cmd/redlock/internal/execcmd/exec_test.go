@@ -59,6 +59,7 @@ func TestHeldLocksExpireAndAreLostTogether(t *testing.T) {
 		command := Command{Names: []string{"a", "b", "c"}, Shared: shared}
 		held, err := command.acquire(ctx, locker)
 		require.NoError(t, err)
+		defer held.release()
 		clitest.AssertMatches(t, held.environment(nil)[0], `=a\nb\nc\z`)
 		require.NoError(t, held.locks[0].Extend(ctx))
 		require.NoError(t, held.locks[2].Extend(ctx))
