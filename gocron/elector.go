@@ -107,7 +107,8 @@ func (e *Elector) campaign(ctx context.Context) outcome {
 	}
 	switch {
 	case result.err == nil:
-		e.term.Store(result.lock)
+		// Resign unlocks only the latest term, and Close would wait for an earlier one that was lost.
+		_ = e.term.Swap(result.lock).Unlock(ctx)
 	case ctx.Err() == nil: // Other jobs must not reuse a failure caused by this job's context.
 		e.failure = result
 		e.failedAttempt = number
@@ -115,8 +116,10 @@ func (e *Elector) campaign(ctx context.Context) outcome {
 	return result
 }
 
-// Resign releases the lock immediately so that another host can become the leader. Closing the [redlock.Locker] has the
-// same effect. Neither waits for running jobs, so call Resign only after the scheduler's Shutdown has returned nil.
+// Resign releases the lock immediately so that another host can become the leader. It does not wait for running jobs, so
+// call it only after the scheduler's Shutdown has returned nil. If the leader closes its [redlock.Locker] without
+// resigning, the lock is left to expire, and every host skips the runs that are due until then.
+//
 // Resign returns the same errors as [redlock.Lock.Unlock], including [redlock.ErrNotHeld] if this host has never been
 // the leader.
 func (e *Elector) Resign(ctx context.Context) error {

@@ -67,9 +67,10 @@ func ExampleNewElector() {
 	}
 	scheduler.Start() // Add jobs as usual.
 	if err := scheduler.Shutdown(); err != nil {
-		log.Fatal(err)
+		log.Fatal(err) // A job may still be running, so the lock must be left to expire.
 	}
-	fmt.Println(elector.Resign(context.Background())) // No job was due, so this host never became leader.
+	// Let another host take over immediately. Here no job was due, so this host never became the leader.
+	fmt.Println(elector.Resign(context.Background()))
 	// Output: redlock: lock not held
 }
 

@@ -1,6 +1,7 @@
 package redlockgocron_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -30,8 +31,9 @@ type fixture struct {
 	*testing.T
 	fleet    *redlocktest.Fleet
 	job      gocron.JobDefinition
-	hold     time.Duration // the deduplication window
-	stopHost []func()      // shuts down each host gracefully
+	hold     time.Duration  // the deduplication window
+	stopHost []func() error // shuts down each host gracefully
+	electors map[*redlock.Locker]*redlockgocron.Elector
 
 	mu       sync.Mutex
 	runTimes []int64 // the start of each run, rounded to the period, in Unix seconds
@@ -47,6 +49,8 @@ func runScenario(t *testing.T, name string, scenario func(f *fixture)) {
 				fleet: redlocktest.New(t, 5, redlocktest.Piped()),
 				job:   gocron.CronJob("*/10 * * * * *", true),
 				hold:  period / 2,
+
+				electors: map[*redlock.Locker]*redlockgocron.Elector{},
 			}
 			require.NoError(f, f.newRedlock().Bootstrap(t.Context()))
 			time.Sleep(period / 2) // Start halfway between two runs.
@@ -69,7 +73,8 @@ func (f *fixture) mustNewElector(locks *redlock.Locker) *redlockgocron.Elector {
 }
 
 func (f *fixture) withElector(locks *redlock.Locker) gocron.SchedulerOption {
-	return gocron.WithDistributedElector(f.mustNewElector(locks))
+	f.electors[locks] = f.mustNewElector(locks)
+	return gocron.WithDistributedElector(f.electors[locks])
 }
 
 func (f *fixture) withLocker(locks *redlock.Locker) gocron.SchedulerOption {
@@ -108,9 +113,29 @@ func (f *fixture) startHosts(coordinate func(*redlock.Locker) gocron.SchedulerOp
 		}), gocron.WithName("report"))
 		require.NoError(f, err)
 		s.Start()
-		f.stopHost = append(f.stopHost, func() { _ = errors.Join(s.Shutdown(), locks.Close()) })
-		f.Cleanup(f.stopHost[len(f.stopHost)-1])
+		stop := func() error { return errors.Join(shutDown(s, f.electors[locks]), locks.Close()) }
+		f.stopHost = append(f.stopHost, stop)
+		f.Cleanup(func() { _ = stop() })
 	}
+}
+
+// shutDown follows the Shutdown section of the package documentation. elector is nil on a host with a Locker.
+func shutDown(scheduler gocron.Scheduler, elector *redlockgocron.Elector) error {
+	if err := scheduler.Shutdown(); err != nil {
+		return err
+	}
+	if elector != nil {
+		_ = elector.Resign(context.Background())
+	}
+	return nil
+}
+
+// requireStopsAfter shuts down a host, which must take exactly d and leave no lock to expire.
+func (f *fixture) requireStopsAfter(host int, d time.Duration) {
+	f.Helper()
+	began := time.Now()
+	require.NoError(f, f.stopHost[host]())
+	require.Equal(f, "duration of the shutdown", time.Since(began), d)
 }
 
 // requireTotalRunsAfter sleeps for d. It then checks the number of runs since the start of the scenario, and that no
@@ -154,7 +179,7 @@ func TestLocker(t *testing.T) {
 			f.startHosts(withMaxHold, jobTakes(hang), clockSkews{0, 0})
 			f.requireTotalRunsAfter(hang-period, runs)
 			for _, stop := range f.stopHost {
-				stop()
+				_ = stop()
 			}
 			time.Sleep(hang)
 		})
@@ -162,8 +187,14 @@ func TestLocker(t *testing.T) {
 	runScenario(t, "a lagging host does not repeat the run of a host that has just shut down", func(f *fixture) {
 		f.startHosts(f.withLocker, jobTakes(time.Millisecond), clockSkews{0, -time.Second})
 		f.requireTotalRunsAfter(period/2+10*time.Millisecond, 1)
-		f.stopHost[0]()
+		f.requireStopsAfter(0, 0)
 		f.requireTotalRunsAfter(3*period/2, 2)
+	})
+	runScenario(t, "a host that shuts down during a run releases the lock when the job returns", func(f *fixture) {
+		f.startHosts(f.withLocker, jobTakes(4*time.Second), clockSkews{0})
+		f.requireTotalRunsAfter(period/2+time.Second, 1)
+		f.requireStopsAfter(0, 3*time.Second)
+		require.Equal(f, "keys", len(f.fleet.Keys("*report")), 0)
 	})
 	runScenario(t, "restarting all nodes between runs delays the next run", func(f *fixture) {
 		f.startHosts(f.withLocker, jobTakes(time.Millisecond), clockSkews{0, 0})
@@ -180,7 +211,7 @@ func TestLocker(t *testing.T) {
 			time.Sleep(15 * time.Second)
 		}
 		f.requireTotalRunsAfter(10*time.Minute, 10)
-		f.stopHost[0]()
+		f.requireStopsAfter(0, 0)
 		f.requireTotalRunsAfter(10*time.Minute, 20)
 	})
 	runScenario(t, "either lock of an older version blocks a run, and a skipped run leaves no hold", func(f *fixture) {
@@ -258,8 +289,37 @@ func TestElector(t *testing.T) {
 		if len(leaders) != 1 {
 			f.Errorf("the job ran on hosts %v, want one host", leaders)
 		}
-		f.stopHost[leaders[0]]()
+		f.requireStopsAfter(leaders[0], 0)
 		f.requireTotalRunsAfter(5*period, 10)
+	})
+	runScenario(t, "a leader that shuts down just before a run skips no run", func(f *fixture) {
+		f.startHosts(f.withElector, jobTakes(time.Millisecond), clockSkews{0, 0})
+		leaders := f.requireTotalRunsAfter(3*period/2-time.Second, 1)
+		f.requireStopsAfter(leaders[0], 0)
+		f.requireTotalRunsAfter(2*time.Second, 2)
+	})
+	runScenario(t, "a leader whose Shutdown times out leaves its lock to expire", func(f *fixture) {
+		const jobDuration = 15 * time.Second // Shutdown waits for 10 s.
+		f.startHosts(f.withElector, jobTakes(jobDuration), clockSkews{0})
+		f.requireTotalRunsAfter(period/2+time.Second, 1)
+		successor := f.mustNewElector(f.newRedlock())
+		require.ErrorIs(f, f.stopHost[0](), gocron.ErrStopJobsTimedOut)
+		require.ErrorIs(f, successor.IsLeader(f.Context()), redlock.ErrHeld)
+		time.Sleep(jobDuration)
+		require.NoError(f, successor.IsLeader(f.Context()))
+		require.NoError(f, successor.Resign(f.Context()))
+	})
+	runScenario(t, "a lost term does not delay Close after a later term has been resigned", func(f *fixture) {
+		locks, ctx := f.newRedlock(), f.Context()
+		elector := f.mustNewElector(locks)
+		require.NoError(f, elector.IsLeader(ctx))
+		require.NoError(f, f.newRedlock().ForceUnlock(ctx, "scheduler"))
+		time.Sleep(4 * time.Second) // The next renewal detects the loss.
+		require.NoError(f, elector.IsLeader(ctx))
+		require.NoError(f, elector.Resign(ctx))
+		began := time.Now()
+		require.NoError(f, locks.Close())
+		require.Equal(f, "duration of Close", time.Since(began), 0)
 	})
 	runScenario(t, "Resign lets another host become the leader", func(f *fixture) {
 		one, two, ctx := f.mustNewElector(f.newRedlock()), f.mustNewElector(f.newRedlock()), f.Context()

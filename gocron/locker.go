@@ -16,10 +16,16 @@
 //
 // # Shutdown
 //
-// Shut down the scheduler before calling [Elector.Resign] or closing the [redlock.Locker], because both release locks
-// even if jobs are still running. By default, the scheduler's Shutdown waits only 10 s for running jobs, so set
-// gocron.WithStopTimeout to more than the duration of your longest job. If Shutdown still times out, exit the process
-// and let the locks expire.
+// Shut down the scheduler before closing the [redlock.Locker]. By default, the scheduler's Shutdown waits only 10 s for
+// running jobs, so set gocron.WithStopTimeout to more than the duration of your longest job. If Shutdown still times
+// out, exit the process and let the locks expire.
+//
+// A Locker releases each lock when its job returns. With an Elector, resign once the jobs have returned:
+//
+//	if err := scheduler.Shutdown(); err != nil {
+//		return err // A job may still be running, so the lock must be left to expire.
+//	}
+//	_ = elector.Resign(context.Background()) // This fails on a host that is not the leader.
 package redlockgocron
 
 import (

@@ -2,6 +2,7 @@ package schedulers
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log"
 	"strings"
@@ -82,8 +83,8 @@ func (d *deployment) startHost() {
 	ctx, cancel := context.WithCancel(d.Context())
 	var running sync.WaitGroup
 	running.Go(func() {
-		defer locker.Close()
-		if err := d.recipe(ctx, h); err != nil {
+		// Close fails if the recipe has left a lock to expire.
+		if err := errors.Join(d.recipe(ctx, h), locker.Close()); err != nil {
 			d.Errorf("%s: %v", h.name, err)
 		}
 	})

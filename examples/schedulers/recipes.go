@@ -142,7 +142,11 @@ func Elected(ctx context.Context, locker *redlock.Locker, report func(context.Co
 		s.Start()
 		<-ctx.Done()
 	}
-	return errors.Join(err, s.Shutdown()) // This waits for running jobs. Close the Locker afterwards.
+	if err := errors.Join(err, s.Shutdown()); err != nil { // This waits for running jobs.
+		return err // A job may still be running, so the lock must be left to expire.
+	}
+	_ = elector.Resign(context.WithoutCancel(ctx)) // This fails on a host that is not the leader.
+	return nil
 }
 
 type loggingElector struct{ gocron.Elector }

@@ -34,8 +34,8 @@ func main() {
 	}
 }
 
-// run calls work under the lock until ctx is cancelled. It stops the work before closing the Locker, so the next
-// pod acquires the lock immediately and the two pods never overlap.
+// run calls work under the lock until ctx is cancelled. Do releases the lock when the work has returned, so the
+// next pod acquires it immediately and the two pods never overlap.
 func run(ctx context.Context, nodes []string, probes net.Listener) error {
 	pod, err := os.Hostname()
 	if err != nil {
