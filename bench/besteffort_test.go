@@ -175,6 +175,7 @@ func (b *bestEffortFixture) testRenewal(ctx context.Context, t *testing.T) {
 
 func (b *bestEffortFixture) testLossCancelsContext(ctx context.Context, t *testing.T) {
 	lock := must(b.fromURL.TryLock(ctx, namePrefix+"lost"))
+	defer lock.Unlock(ctx)
 	must(b.client.Del(ctx, lock.Name()).Result())
 	require.ErrorIs(t, lock.Extend(ctx), redlock.ErrLost)
 	<-lock.Context().Done()
@@ -260,13 +261,15 @@ func (b *bestEffortFixture) testSemaphore(ctx context.Context, t *testing.T) {
 	}
 	var permits []*redlock.Lock
 	for range 3 {
-		permits = append(permits, must(b.fromClient.Semaphore(name, 3).TryAcquire(ctx)))
+		permit := must(b.fromClient.Semaphore(name, 3).TryAcquire(ctx))
+		defer permit.Unlock(ctx)
+		permits = append(permits, permit)
 	}
 	other := b.fromURL.Semaphore(name, 3)
 	_, err := other.TryAcquire(ctx)
 	require.ErrorIs(t, err, redlock.ErrHeld)
 	time.AfterFunc(50*time.Millisecond, func() { _ = permits[1].Unlock(ctx) })
-	must(other.Acquire(ctx))
+	require.NoError(t, must(other.Acquire(ctx)).Unlock(ctx))
 }
 
 // testMultiLocks checks that a multi-lock either acquires all of its names, or acquires none and gives the reason.
@@ -281,6 +284,7 @@ func (b *bestEffortFixture) testMultiLocks(ctx context.Context, t *testing.T) {
 			require.ErrorContains(t, err, "common {tag}")
 		default:
 			require.NoError(t, err)
+			defer set.Unlock(ctx)
 		}
 		for _, name := range names {
 			if isFree := b.newMutex(name).TryLock() == nil; isFree == (set != nil) {

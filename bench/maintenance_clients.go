@@ -33,26 +33,34 @@ type busyClient struct {
 
 // redlockClient uses this library with default options.
 func redlockClient(locker *redlock.Locker) *busyClient {
-	return &busyClient{
-		subject: newRedlockSubject(locker),
-		library: redlockLibrary,
-		lockAndRenew: func(ctx context.Context, name string, ttl time.Duration) (context.Context, error) {
-			lock, err := locker.Lock(ctx, name, redlock.TTL(ttl))
-			if err != nil {
-				return nil, err
-			}
-			held, lose := context.WithCancelCause(context.Background())
-			context.AfterFunc(lock.Context(), func() { lose(lock.Reason()) })
-			return held, nil
-		},
-		lease: func(name string, ttl time.Duration) (time.Time, error) {
-			lock, err := locker.TryLock(context.Background(), name, redlock.Lease(ttl))
-			if err != nil {
-				return time.Time{}, err
-			}
-			return lock.Until(), nil
-		},
+	lifetime, end := context.WithCancel(context.Background())
+	unlockAtClose := func(lock *redlock.Lock) {
+		context.AfterFunc(lifetime, func() { _ = lock.Unlock(context.Background()) })
 	}
+	c := &busyClient{subject: newRedlockSubject(locker), library: redlockLibrary}
+	c.close = func() {
+		end()
+		_ = locker.Close() // This waits for the Unlock calls.
+	}
+	c.lockAndRenew = func(ctx context.Context, name string, ttl time.Duration) (context.Context, error) {
+		lock, err := locker.Lock(ctx, name, redlock.TTL(ttl))
+		if err != nil {
+			return nil, err
+		}
+		unlockAtClose(lock)
+		held, lose := context.WithCancelCause(context.Background())
+		context.AfterFunc(lock.Context(), func() { lose(lock.Reason()) })
+		return held, nil
+	}
+	c.lease = func(name string, ttl time.Duration) (time.Time, error) {
+		lock, err := locker.TryLock(context.Background(), name, redlock.Lease(ttl))
+		if err != nil {
+			return time.Time{}, err
+		}
+		unlockAtClose(lock)
+		return lock.Until(), nil
+	}
+	return c
 }
 
 // redsyncClient uses redsync with default options, and renews its locks as a careful user does.

@@ -131,10 +131,11 @@ func TestOptionsForReplicasAreIgnored(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
-		_, err = locker.TryLock(t.Context(), name)
+		lock, err := locker.TryLock(t.Context(), name)
 		if err != nil || fleet.Node(0).Client().Exists(t.Context(), name).Val() != 1 {
 			t.Errorf("%s: the master does not have the lock: %v", name, err)
 		}
+		_ = lock.Unlock(t.Context())
 		locker.Close()
 	}
 }

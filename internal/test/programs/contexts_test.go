@@ -211,7 +211,7 @@ var handlers = map[string]func(context.Context, service){
 		_, _ = multilock.Join(multilock.On(s.locker, "a"), multilock.On(other, "name")).TryLock(ctx)
 	},
 	"an election": func(ctx context.Context, s service) {
-		require.NoError(s.T, leader.New(s.locker, "office", "me").Run(ctx, leader.Callbacks{OnNewLeader: func(string) {}}))
+		require.NoError(s.T, leader.New(s.locker, "office", "me").RunGracefully(ctx, leader.Callbacks{OnNewLeader: func(string) {}}))
 	},
 	"an Elector": func(ctx context.Context, s service) {
 		elector, err := redlockgocron.NewElector(s.locker, "office")

@@ -98,18 +98,22 @@ func TestCloseLeavesNoGoroutineBehindSentinel(t *testing.T) {
 	useAndClose(t, locker, master.Kill)
 }
 
-// useAndClose acquires a lock, starts a waiter, calls breakNodes, calls TryLock, and then closes the Locker.
+// useAndClose acquires a lock, starts a waiter, calls breakNodes, calls TryLock, and then closes the Locker. The holder
+// unlocks when Close cancels its context.
 func useAndClose(t *testing.T, locker *redlock.Locker, breakNodes func()) {
 	lock, err := locker.Lock(timeoutCtx(t, time.Minute), "name")
 	require.NoError(t, err)
-	var waiter sync.WaitGroup
-	waiter.Go(func() { _, _ = locker.Lock(t.Context(), "name") })
+	var callers sync.WaitGroup
+	callers.Go(func() {
+		<-lock.Context().Done()
+		_ = lock.Unlock(t.Context())
+	})
+	callers.Go(func() { _, _ = locker.Lock(t.Context(), "name") })
 	_, _ = locker.Lock(timeoutCtx(t, 50*time.Millisecond), "name")
 	breakNodes()
 	_, _ = locker.TryLock(timeoutCtx(t, 100*time.Millisecond), "other")
 	_ = locker.Close() // The error would name the locks on broken nodes.
-	waiter.Wait()
-	<-lock.Context().Done()
+	callers.Wait()
 }
 
 // assertNoLeaksAtCleanup fails the test if a goroutine that starts from now on outlasts it.
