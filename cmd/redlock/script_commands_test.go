@@ -5,7 +5,6 @@ import (
 	"maps"
 	"os"
 	"os/exec"
-	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -206,8 +205,6 @@ func (s *script) requireAcquired(lock *redlock.Lock, err error) {
 	}
 	name, _, _ := strings.Cut(lock.Name(), ":") // A permit is filed under the name of its semaphore.
 	s.locks[name] = lock
-	// A second permit or reader replaces the map entry, and a garbage-collected lock is no longer renewed.
-	s.t.Cleanup(func() { runtime.KeepAlive(lock) })
 	random, _, _ := strings.Cut(lock.Value(), ":")
 	s.secretValues = append(s.secretValues, random[:12], random[len(random)-12:])
 	s.vars["value"] = lock.Value()

@@ -2,7 +2,6 @@ package main
 
 import (
 	"encoding/json"
-	"runtime"
 	"strings"
 	"testing"
 	"unicode/utf8"
@@ -38,8 +37,9 @@ func TestOperatorCommandsShowNoControlCharacters(t *testing.T) {
 	require.NoError(t, err)
 	notUTF8, err := l.Lock(ctx, "bytes\x9b")
 	require.NoError(t, err)
-	// A lock that is garbage collected is no longer renewed, and would expire during a slow run.
-	defer runtime.KeepAlive([]*redlock.Lock{exclusive, shared, permit, notUTF8})
+	for _, lock := range []*redlock.Lock{exclusive, shared, permit, notUTF8} {
+		defer lock.Unlock(ctx)
+	}
 	require.NoError(t, fleet.Node(0).Client().Set(ctx, "foreign", controls+"\x9b"+controls, 0).Err())
 	require.NoError(t, fleet.Node(0).Client().Set(ctx, "wide", "锁锁锁锁锁锁锁", 0).Err())
 
