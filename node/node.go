@@ -11,8 +11,7 @@
 //   - To inspect a single server, create a [Redis] node with [New] or [NewClient].
 //
 // The plain data types are aliases of internal types. The documentation of each alias lists its fields and methods, all
-// of which are covered by the [version policy]. The untyped constants and most of the functions that build or parse
-// keys and values are deprecated.
+// of which are covered by the [version policy].
 //
 // # Terminology
 //

@@ -23,9 +23,7 @@ var publicDirs = []string{
 // exemptFunctions lists the functions that take a string or a slice, but need no entry in retentionCases.
 var exemptFunctions = []string{
 	// These have no state. As with strings.Cut, a result may be a part of an argument.
-	"node.Counter", "node.Family", "node.ParseCommand", "node.ParseEpoch", "node.ParseReply", "node.ParseSlot",
-	"node.ParseWaiter", "node.QueueKey", "node.Reader", "node.Recognise", "node.Room", "node.SlotKey", "node.SlotWaiter",
-	"node.SlotsOf", "node.SurveyFor", "node.VouchFor", "node.Waiter",
+	"node.ParseCommand", "node.ParseEpoch", "node.ParseReply", "node.Recognise",
 
 	// These only run commands on a client, and wait for their results.
 	"leader.FencePgx", "leader.FenceRedis", "leader.FenceSQL", "redlocktest.SlotMove.MoveKeys",
