@@ -43,7 +43,8 @@ func TestNamesAreStable(t *testing.T) {
 		Queue("k"):                    "redlock:queue:{k}",
 		Queue("{k}"):                  "redlock:queue::{k}",
 		Readers("k"):                  "redlock:readers:{k}",
-		Vacancies("{s}:permit"):       "redlock:queue:{s}:permit:free",
+		SemaphoreQueue("{s}:permit"):  "redlock:queue:{s}:permit",
+		freeSlotListSuffix:            ":free",
 		CounterMember("{s}:permit:7"): CounterMember("{s}:permit"),
 	} {
 		require.Equal(t, "name", got, want)

@@ -59,6 +59,3 @@ func Family(key string) string {
 
 // SemaphoreQueue returns the key of a semaphore's queue of waiters. All slots share that queue.
 func SemaphoreQueue(family string) string { return QueuePrefix + family }
-
-// Vacancies returns the key that lists the free slots of a large semaphore; see vacancies.lua.
-func Vacancies(family string) string { return SemaphoreQueue(family) + freeSlotListSuffix }

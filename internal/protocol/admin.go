@@ -130,11 +130,6 @@ type ScanReply struct {
 	Cursor string
 }
 
-// ScanReplyOf reads the reply to a Scan.
-func ScanReplyOf(reply *Reply) ScanReply {
-	return ScanReply{Keys: reply.Keys, More: reply.State == StateMore, Cursor: reply.Key}
-}
-
 // Reply converts the ScanReply to the generic Reply that a node returns.
 func (s ScanReply) Reply() Reply {
 	reply := Reply{Vote: quorum.Granted, Keys: s.Keys, Key: s.Cursor}

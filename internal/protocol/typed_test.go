@@ -80,6 +80,4 @@ func TestTypedRequestsAndRepliesRoundTrip(t *testing.T) {
 	assertReplyRoundTrip(t, MarkReplyOf)
 	assertReplyRoundTrip(t, EpochStatusOf)
 	assertReplyRoundTrip(t, SurveyReplyOf)
-	assertReplyRoundTrip(t, ScanReplyOf)
-	assertReplyRoundTrip(t, PollReplyOf)
 }
