@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/redis/goredis/resp"
+	"github.com/quorumlock/redlock/internal/redis/goredis/userclient"
 )
 
 const errNoScript = resp.ServerError("NOSCRIPT No matching script")
@@ -65,13 +66,7 @@ func stripReplayedServerError(err error) error {
 // connectionRefusalHook preserves the error with which a server refuses a connection (too many clients, or
 // protected mode). Without the hook, go-redis would assume an old server that lacks HELLO, carry on, and report
 // only a broken pipe.
-type connectionRefusalHook struct{}
-
-func (connectionRefusalHook) DialHook(next redis.DialHook) redis.DialHook { return next }
-
-func (connectionRefusalHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
-	return next
-}
+type connectionRefusalHook struct{ userclient.NoHook }
 
 func (connectionRefusalHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 	return func(ctx context.Context, cmd redis.Cmder) error {

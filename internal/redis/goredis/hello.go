@@ -7,6 +7,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/redis/goredis/resp"
+	"github.com/quorumlock/redlock/internal/redis/goredis/userclient"
 )
 
 // errNoHello stands for the reply of a server without HELLO.
@@ -24,12 +25,9 @@ func OmitHelloOn(client *redis.Client) {
 
 // helloHook can refuse HELLO in place of the server. go-redis has no option to leave that command out, and a proxy
 // such as twemproxy closes the connection on it.
-type helloHook struct{ omitsHello atomic.Bool }
-
-func (*helloHook) DialHook(next redis.DialHook) redis.DialHook { return next }
-
-func (*helloHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
-	return next
+type helloHook struct {
+	userclient.NoHook
+	omitsHello atomic.Bool
 }
 
 func (h *helloHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {

@@ -36,7 +36,7 @@ func TestFieldsOfEveryClientAreReadable(t *testing.T) {
 				t.Error(err)
 			}
 			hooksBefore := len(Hooks(client))
-			client.AddHook(noHook{})
+			client.AddHook(NoHook{})
 			if len(Hooks(client)) != hooksBefore+1 {
 				t.Error("the added hook was not found")
 			}

@@ -26,7 +26,7 @@ func RemoveDialHooks(client *redis.Client) {
 		hooks[i] = withoutDialHook{Hook: hook}
 	}
 	if len(hooks) > 0 {
-		client.AddHook(noHook{}) // This makes go-redis chain its list anew.
+		client.AddHook(NoHook{}) // This makes go-redis chain its list anew.
 	}
 }
 
@@ -34,7 +34,7 @@ func RemoveDialHooks(client *redis.Client) {
 func RemoveHooks(client *redis.Client) {
 	hooks, _ := hookListOf(client)
 	for i := range hooks {
-		hooks[i] = noHook{}
+		hooks[i] = NoHook{}
 	}
 	RemoveDialHooks(client)
 }
@@ -43,11 +43,12 @@ type withoutDialHook struct{ redis.Hook }
 
 func (withoutDialHook) DialHook(next redis.DialHook) redis.DialHook { return next }
 
-type noHook struct{}
+// NoHook is a redis.Hook that changes nothing. A hook embeds it in place of the methods that it does not need.
+type NoHook struct{}
 
-func (noHook) DialHook(next redis.DialHook) redis.DialHook          { return next }
-func (noHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook { return next }
-func (noHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+func (NoHook) DialHook(next redis.DialHook) redis.DialHook          { return next }
+func (NoHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook { return next }
+func (NoHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
 	return next
 }
 
