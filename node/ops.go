@@ -137,7 +137,7 @@ const (
 	// an epoch (see [EpochRecord]).
 	//
 	// Value, if set, is the request's deadline in µs on the node's clock. TTL, if set, becomes the node's MaxTTL
-	// instead of the value in [Rules]. If Repair is set, the node also replaces an existing epoch that does not allow
+	// instead of the value in [Rules]. If Held is set, the node also replaces an existing epoch that does not allow
 	// it to vote, and retains its existing MaxTTL if that is longer.
 	Vouch Op = protocol.OpVouch
 	// SetMaxTTL sets the node's MaxTTL to TTL and replies with the previous MaxTTL. It is refused if the node has no
