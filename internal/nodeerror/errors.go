@@ -17,23 +17,14 @@ import (
 
 // Package node exports these errors, and documents them for users.
 var (
-	// ErrTimeout means that the node was silent for the node timeout.
-	ErrTimeout = errors.New("no answer within the node timeout")
-	// ErrDuplicate means that two configured nodes are one server, whose vote would count twice.
-	ErrDuplicate = errors.New("redlock: two of the nodes are the same server")
-	// ErrReplica means that the node is a replica, whose vote would only repeat its master's.
-	ErrReplica = errors.New("is a replica: list its master instead")
-	// ErrConfig means that clients disagree on their settings, or that the server's are unsafe.
-	ErrConfig = errors.New("redlock: configuration")
-	// ErrClientConfig is the ErrConfig for a mistake in this client's own settings or list of nodes.
+	ErrTimeout      = errors.New("no answer within the node timeout")
+	ErrDuplicate    = errors.New("redlock: two of the nodes are the same server")
+	ErrReplica      = errors.New("is a replica: list its master instead")
+	ErrConfig       = errors.New("redlock: configuration")
 	ErrClientConfig = fmt.Errorf("%w", ErrConfig)
-	// ErrQuarantine means that the node has no vote, because it may have forgotten locks.
-	ErrQuarantine = errors.New("in quarantine")
-	// ErrWithdrawn means that a request was never sent, because its lock was released while the request
-	// still waited in the send queue.
-	ErrWithdrawn = errors.New("withdrawn before it was sent")
-	// ErrClosed means that the node was closed.
-	ErrClosed = errors.New("closed")
+	ErrQuarantine   = errors.New("in quarantine")
+	ErrWithdrawn    = errors.New("withdrawn before it was sent")
+	ErrClosed       = errors.New("closed")
 )
 
 // These errors say why a node does not vote.

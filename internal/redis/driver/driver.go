@@ -136,10 +136,7 @@ type noLoginContextKey struct{}
 
 // Conn is an ordered connection to one server. Package node documents the contract.
 type Conn interface {
-	// Do sends the commands as one pipeline and stores the result of commands[i] in results[i]. It must return by
-	// ctx.Deadline. It cannot rely on ctx.Done, which may never be closed.
 	Do(ctx context.Context, commands [][]any, results []wire.Result) error
-	// Close releases the connection. If reusable is true, a later Connect may return it again.
 	Close(reusable bool)
 }
 
@@ -149,23 +146,16 @@ type Lingerer interface {
 	Linger(lingers bool)
 }
 
-// Target describes a server using only information that is available before the server responds.
+// Target describes a server using only information that is available before the server responds. Package node
+// documents the fields.
 type Target struct {
-	// Name identifies the server in error messages. It is the server's address, without a password.
-	Name string
-	// DB is the database number. Identical keys in different databases are separate locks.
-	DB int
-	// TLS indicates that the client's connections are encrypted.
-	TLS bool
-	// Failover indicates that the client discovers the current master through Sentinel.
+	Name     string
+	DB       int
+	TLS      bool
 	Failover bool
-	// Deaf indicates that the client does not support Pub/Sub subscriptions.
-	Deaf bool
-	// Cluster indicates that the client connects to multiple servers, any of which may respond.
-	Cluster bool
-	// Pooled indicates that a Conn may use a different connection for each batch of commands. Each batch then includes
-	// a command that identifies the responding server.
-	Pooled bool
+	Deaf     bool
+	Cluster  bool
+	Pooled   bool
 }
 
 // WithPassiveDeadline returns a context that reports a deadline, but does not close Done at that time.
