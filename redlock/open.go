@@ -29,24 +29,9 @@ import (
 // options used by other client libraries, such as valkey:// and ?ssl=true; see the [address reference]. Use
 // [SplitNodes] to parse the list from a single string, such as an environment variable.
 //
-// The following query parameters configure the Locker:
-//
-//   - "?namespace=shop:" is equivalent to [WithNamespace]("shop:"). Leading or trailing whitespace and quotes must be
-//     percent-encoded.
-//   - ?guard=off is equivalent to [WithoutRestartGuard], and is intended for testing and development.
-//   - ?guard=best-effort is equivalent to [WithBestEffort].
-//   - ?guard=witness enables [WithWitnessGuard] for that node only.
-//   - ?voters=5 and ?cluster_node_timeout=15s set the corresponding fields of [ClusterOptions].
-//
-// The namespace, guard=off and guard=best-effort settings must be the same in all addresses. Use package groups for
-// addresses with a ?groups= parameter.
-//
-// If the server's certificate authority is not in the system trust store, or the server requires a client certificate,
-// specify the TLS files with the cacert, cert and key parameters. The files are read for each new connection:
-//
-//	rediss://host:6379?cacert=/etc/redis/ca.pem&cert=/etc/redis/client.pem&key=/etc/redis/client.key
-//
-// To use a custom [crypto/tls.Config], create the go-redis clients yourself and pass them to [New].
+// Query parameters select a namespace, the mode of the restart guard, and the PEM files for TLS; the address reference
+// lists them. Use package groups for addresses with a ?groups= parameter. To use a custom [crypto/tls.Config], create
+// the go-redis clients yourself and pass them to [New].
 //
 // Open returns [ErrConfig] if an address is invalid or has an empty host, and otherwise the same errors as New. Error
 // messages never include passwords.
