@@ -13,7 +13,6 @@ const MaxListedReaders = 100
 
 // Inspect is a request that reads who holds a key. The vote is Granted if the key exists.
 type Inspect struct {
-	// Key is the key of the lock.
 	Key string
 	// ListsAll has the reply list all readers, or all values of a barrier.
 	ListsAll bool
@@ -32,7 +31,6 @@ func InspectOf(req *Request) Inspect {
 // Force is a request that takes a lock away from its holders. The vote is Granted if it has deleted anything.
 // A key whose Redis type is not that of a lock is left alone.
 type Force struct {
-	// Key is the key of the lock.
 	Key string
 	// Values are the only values to delete, so that the request leaves later holders and application data alone.
 	Values []string

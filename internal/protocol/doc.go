@@ -11,6 +11,9 @@
 // [Reply] is the flat envelope for all replies. If an operation gives its fields a special meaning, a typed reply such
 // as [MarkReply] names them. A [Message] is a notification that a node publishes.
 //
+// A field that many types share is documented once: at [Acquire] or [Release] for a holder's requests, at [Enter] for a
+// waiter's requests, and at [MarkReply] for replies.
+//
 // Package wire turns requests into calls of Lua scripts, and their results into replies.
 //
 // Package node exports the envelopes and their parts as aliases. Their names, exported fields and

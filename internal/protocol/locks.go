@@ -45,9 +45,7 @@ func AcquireOf(req *Request) Acquire {
 
 // Extend is a request that prolongs the life of Key, if the key holds Value. It never shortens that life.
 type Extend struct {
-	// Key is the key of the lock.
-	Key string
-	// Value is the holder's random value.
+	Key   string
 	Value string
 	// TTL is how long the key must live at least, from now on.
 	TTL time.Duration
@@ -91,9 +89,7 @@ func ExtendOf(req *Request) Extend {
 
 // Release is a request that deletes Key if the key holds Value. Otherwise the node refuses.
 type Release struct {
-	// Key is the key of the lock.
-	Key string
-	// Value is the holder's random value.
+	Key   string
 	Value string
 	// RestoreValue is set only to undo a failed Resume, and is the value that the Resume replaced. The key
 	// gets this value back instead of being deleted, unless the value was released meanwhile.
@@ -116,16 +112,12 @@ func ReleaseOf(req *Request) Release {
 // Resume is a request that takes over a lock. It replaces OldValue in the key by Value, and restarts the
 // TTL.
 type Resume struct {
-	// Key is the key of the lock.
 	Key string
 	// Value is the new value.
 	Value string
 	// OldValue is the value that the key must hold.
-	OldValue string
-	// TTL is the time to live that the key gets.
-	TTL time.Duration
-	// ProposedToken is the token that the client suggests. The node answers with a higher one if its
-	// counter is ahead (R10).
+	OldValue      string
+	TTL           time.Duration
 	ProposedToken uint64
 }
 
@@ -149,9 +141,7 @@ func ResumeOf(req *Request) Resume {
 // Fence is a request that stores a lock's fencing token on a node. If Key holds Value, the node raises the
 // key's token counter to Token (R10).
 type Fence struct {
-	// Key is the key of the lock.
-	Key string
-	// Value is the holder's random value.
+	Key   string
 	Value string
 	// Token is the token that the majority has agreed on.
 	Token uint64

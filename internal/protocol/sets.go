@@ -10,12 +10,9 @@ type AcquireAll struct {
 	// Entries lists the keys, each with its value. No key may appear twice.
 	Entries []Entry
 	// TTL is the time to live that every key gets.
-	TTL time.Duration
-	// ProposedToken is the token that the client suggests. The node answers with a higher one if its
-	// counter is ahead (R10).
+	TTL           time.Duration
 	ProposedToken uint64
-	// Standing says whether the request must give way to queued waiters, even if a key is free.
-	Standing Standing
+	Standing      Standing
 }
 
 // Request converts the AcquireAll to the generic Request that is sent to a node.

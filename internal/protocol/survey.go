@@ -52,14 +52,10 @@ type SurveyReply struct {
 	// State says whether the node is empty, in use, or not yet fully read.
 	State State
 	// Identity identifies the node's data. It changes when the node restarts.
-	Identity string
-	// Now is the node's time in µs.
-	Now uint64
-	// MaxTTL is the node's MaxTTL, or 0 if the node has no epoch (membership record).
-	MaxTTL time.Duration
-	// LongLockTTL is the longest TTL that a long lock on the node may have, or 0 if there can be none.
-	LongLockTTL time.Duration
-	// HasPlaceholders is true if the node lists placeholders of MinHolds (R11).
+	Identity        string
+	Now             uint64
+	MaxTTL          time.Duration
+	LongLockTTL     time.Duration
 	HasPlaceholders bool
 	// Cursor is where the next Survey continues, if State is StateMore.
 	Cursor string
