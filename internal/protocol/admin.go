@@ -18,12 +18,10 @@ type Inspect struct {
 	ListsAll bool
 }
 
-// Request converts the Inspect to the generic Request that is sent to a node.
 func (i Inspect) Request() Request {
 	return Request{Op: OpInspect, Key: i.Key, Held: i.ListsAll}
 }
 
-// InspectOf reads the parameters of the Inspect operation from a generic Request.
 func InspectOf(req *Request) Inspect {
 	return Inspect{Key: req.Key, ListsAll: req.Held}
 }
@@ -36,7 +34,6 @@ type Force struct {
 	Values []string
 }
 
-// Request converts the Force to the generic Request that is sent to a node.
 func (f Force) Request() Request {
 	req := Request{Op: OpForce, Key: f.Key}
 	for _, value := range f.Values {
@@ -45,7 +42,6 @@ func (f Force) Request() Request {
 	return req
 }
 
-// ForceOf reads the parameters of the Force operation from a generic Request.
 func ForceOf(req *Request) Force {
 	force := Force{Key: req.Key}
 	for _, entry := range req.All {
@@ -64,12 +60,10 @@ type Scan struct {
 	Cursor string
 }
 
-// Request converts the Scan to the generic Request that is sent to a node.
 func (s Scan) Request() Request {
 	return Request{Op: OpScan, Other: s.Pattern, Value: s.Cursor}
 }
 
-// ScanOf reads the parameters of the Scan operation from a generic Request.
 func ScanOf(req *Request) Scan {
 	return Scan{Pattern: req.Other, Cursor: req.Value}
 }
@@ -91,12 +85,10 @@ type Vouch struct {
 	Force bool
 }
 
-// Request converts the Vouch to the generic Request that is sent to a node.
 func (v Vouch) Request() Request {
 	return Request{Op: OpVouch, Other: v.Identity, Token: v.Floor, Value: formatUnlessZero(v.Deadline), TTL: v.MaxTTL, Held: v.Force}
 }
 
-// VouchOf reads the parameters of the Vouch operation from a generic Request.
 func VouchOf(req *Request) Vouch {
 	return Vouch{Identity: req.Other, Floor: req.Token, Deadline: parseDeadline(req.Value), MaxTTL: req.TTL, Force: req.Held}
 }
@@ -108,12 +100,10 @@ type SetMaxTTL struct {
 	MaxTTL time.Duration
 }
 
-// Request converts the SetMaxTTL to the generic Request that is sent to a node.
 func (s SetMaxTTL) Request() Request {
 	return Request{Op: OpSetMaxTTL, TTL: s.MaxTTL}
 }
 
-// SetMaxTTLOf reads the parameters of the SetMaxTTL operation from a generic Request.
 func SetMaxTTLOf(req *Request) SetMaxTTL {
 	return SetMaxTTL{MaxTTL: req.TTL}
 }
@@ -128,7 +118,6 @@ type ScanReply struct {
 	Cursor string
 }
 
-// Reply converts the ScanReply to the generic Reply that a node returns.
 func (s ScanReply) Reply() Reply {
 	reply := Reply{Vote: quorum.Granted, Keys: s.Keys, Key: s.Cursor}
 	if s.More {

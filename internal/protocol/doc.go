@@ -9,7 +9,7 @@
 //     it. Together they define the mapping between parameters and fields.
 //
 // [Reply] is the flat envelope for all replies. If an operation gives its fields a special meaning, a typed reply such
-// as [MarkReply] names them. A [Message] is a notification that a node publishes.
+// as [MarkReply] names them, and its Reply method fills the envelope. A [Message] is a notification that a node publishes.
 //
 // A field that many types share is documented once: at [Acquire] or [Release] for a holder's requests, at [Enter] for a
 // waiter's requests, and at [MarkReply] for replies.

@@ -11,7 +11,6 @@ import (
 // to let another node vote again after its quarantine; see [MarkReply].
 type Mark struct{}
 
-// Request converts the Mark to the generic Request that is sent to a node.
 func (Mark) Request() Request {
 	return Request{Op: OpMark}
 }
@@ -44,7 +43,6 @@ type CatchUp struct {
 	LongLockStep LongLockStep
 }
 
-// Request converts the CatchUp to the generic Request that is sent to a node.
 func (c CatchUp) Request() Request {
 	req := Request{
 		Op:         OpCatchUp,
@@ -62,7 +60,6 @@ func (c CatchUp) Request() Request {
 	return req
 }
 
-// CatchUpOf reads the parameters of the CatchUp operation from a generic Request.
 func CatchUpOf(req *Request) CatchUp {
 	return CatchUp{
 		Floor:            req.Token,
@@ -85,12 +82,10 @@ type Watch struct {
 	ExpectEpoch bool
 }
 
-// Request converts the Watch to the generic Request that is sent to a node.
 func (w Watch) Request() Request {
 	return Request{Op: OpWatch, Other: formatFlag(w.ExpectEpoch)}
 }
 
-// WatchOf reads the parameters of the Watch operation from a generic Request.
 func WatchOf(req *Request) Watch {
 	return Watch{ExpectEpoch: req.Other != ""}
 }
@@ -102,7 +97,6 @@ type CheckWrite struct {
 	Key string
 }
 
-// Request converts the CheckWrite to the generic Request that is sent to a node.
 func (c CheckWrite) Request() Request {
 	return Request{Op: OpCheckWrite, Key: c.Key}
 }
@@ -126,7 +120,6 @@ type Admit struct {
 	ClientUnixMillis uint64
 }
 
-// Request converts the Admit to the generic Request that is sent to a node.
 func (a Admit) Request() Request {
 	return Request{
 		Op:         OpAdmit,
@@ -139,7 +132,6 @@ func (a Admit) Request() Request {
 	}
 }
 
-// AdmitOf reads the parameters of the Admit operation from a generic Request.
 func AdmitOf(req *Request) Admit {
 	return Admit{
 		ExpectEpoch:      req.Other != "",

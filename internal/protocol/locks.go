@@ -20,7 +20,6 @@ type Acquire struct {
 	Standing Standing
 }
 
-// Request converts the Acquire to the generic Request that is sent to a node.
 func (a Acquire) Request() Request {
 	return Request{
 		Op:       OpAcquire,
@@ -32,7 +31,6 @@ func (a Acquire) Request() Request {
 	}
 }
 
-// AcquireOf reads the parameters of the Acquire operation from a generic Request.
 func AcquireOf(req *Request) Acquire {
 	return Acquire{
 		Key:           req.Key,
@@ -65,7 +63,6 @@ type Extend struct {
 // placeholderPurpose is the field Other of an Extend with Placeholder.
 const placeholderPurpose = "placeholder"
 
-// Request converts the Extend to the generic Request that is sent to a node.
 func (e Extend) Request() Request {
 	req := Request{Op: OpExtend, Key: e.Key, Value: e.Value, TTL: e.TTL, Token: e.Token, Repair: e.Repair, Held: e.Check}
 	if e.Placeholder {
@@ -74,7 +71,6 @@ func (e Extend) Request() Request {
 	return req
 }
 
-// ExtendOf reads the parameters of the Extend operation from a generic Request.
 func ExtendOf(req *Request) Extend {
 	return Extend{
 		Key:         req.Key,
@@ -99,12 +95,10 @@ type Release struct {
 	RepeatFor time.Duration
 }
 
-// Request converts the Release to the generic Request that is sent to a node.
 func (r Release) Request() Request {
 	return Request{Op: OpRelease, Key: r.Key, Value: r.Value, Other: r.RestoreValue, TTL: r.RepeatFor}
 }
 
-// ReleaseOf reads the parameters of the Release operation from a generic Request.
 func ReleaseOf(req *Request) Release {
 	return Release{Key: req.Key, Value: req.Value, RestoreValue: req.Other, RepeatFor: req.TTL}
 }
@@ -121,7 +115,6 @@ type Resume struct {
 	ProposedToken uint64
 }
 
-// Request converts the Resume to the generic Request that is sent to a node.
 func (r Resume) Request() Request {
 	return Request{
 		Op:    OpResume,
@@ -133,7 +126,6 @@ func (r Resume) Request() Request {
 	}
 }
 
-// ResumeOf reads the parameters of the Resume operation from a generic Request.
 func ResumeOf(req *Request) Resume {
 	return Resume{Key: req.Key, Value: req.Value, OldValue: req.Other, TTL: req.TTL, ProposedToken: req.Token}
 }
@@ -147,12 +139,10 @@ type Fence struct {
 	Token uint64
 }
 
-// Request converts the Fence to the generic Request that is sent to a node.
 func (f Fence) Request() Request {
 	return Request{Op: OpFence, Key: f.Key, Value: f.Value, Token: f.Token}
 }
 
-// FenceOf reads the parameters of the Fence operation from a generic Request.
 func FenceOf(req *Request) Fence {
 	return Fence{Key: req.Key, Value: req.Value, Token: req.Token}
 }

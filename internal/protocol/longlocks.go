@@ -85,12 +85,10 @@ type ReadLongLocks struct {
 	Placeholders bool
 }
 
-// Request converts the ReadLongLocks to the generic Request that is sent to a node.
 func (r ReadLongLocks) Request() Request {
 	return Request{Op: OpReadLongLocks, Other: r.Cursor, Held: r.Placeholders}
 }
 
-// ReadLongLocksOf reads the parameters of the ReadLongLocks operation from a generic Request.
 func ReadLongLocksOf(req *Request) ReadLongLocks {
 	return ReadLongLocks{Cursor: req.Other, Placeholders: req.Held}
 }
@@ -117,7 +115,6 @@ func LongLockPageOf(reply *Reply) LongLockPage {
 	}
 }
 
-// Reply converts the LongLockPage to the generic Reply that a node returns.
 func (p LongLockPage) Reply() Reply {
 	return Reply{Vote: GrantedIf(p.Votes), Identity: p.Data, Key: p.Cursor, long: &longLockFields{locks: p.Locks}}
 }
@@ -135,7 +132,6 @@ type CopyLongLocks struct {
 	Locks []LongLock
 }
 
-// Request converts the CopyLongLocks to the generic Request that is sent to a node.
 func (c CopyLongLocks) Request() Request {
 	return Request{
 		Op:    OpCopyLongLocks,
@@ -146,7 +142,6 @@ func (c CopyLongLocks) Request() Request {
 	}
 }
 
-// CopyLongLocksOf reads the parameters of the CopyLongLocks operation from a generic Request.
 func CopyLongLocksOf(req *Request) CopyLongLocks {
 	return CopyLongLocks{
 		Copier:     req.Next,
@@ -159,12 +154,10 @@ func CopyLongLocksOf(req *Request) CopyLongLocks {
 // FindTombstone is a request that asks a node whether it has seen the end of a long lock; see [Tombstone].
 type FindTombstone Entry
 
-// Request converts the FindTombstone to the generic Request that is sent to a node.
 func (f FindTombstone) Request() Request {
 	return Request{Op: OpFindTombstone, Key: f.Key, Value: f.Value}
 }
 
-// FindTombstoneOf reads the parameters of the FindTombstone operation from a generic Request.
 func FindTombstoneOf(req *Request) FindTombstone {
 	return FindTombstone{Key: req.Key, Value: req.Value}
 }
@@ -184,7 +177,6 @@ const (
 // TombstoneOf reads the reply to a FindTombstone.
 func TombstoneOf(reply *Reply) Tombstone { return reply.long.orZero().tombstone }
 
-// Reply converts the Tombstone to the generic Reply that a node returns.
 func (t Tombstone) Reply() Reply {
 	if t == NoTombstone {
 		return Reply{Vote: quorum.Refused}

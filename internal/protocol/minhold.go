@@ -16,7 +16,6 @@ type Expire struct {
 	RepeatFor      time.Duration
 }
 
-// Request converts the Expire to the generic Request that is sent to a node.
 func (e Expire) Request() Request {
 	return Request{
 		Op:    OpExpire,
@@ -28,7 +27,6 @@ func (e Expire) Request() Request {
 	}
 }
 
-// ExpireOf reads the parameters of the Expire operation from a generic Request.
 func ExpireOf(req *Request) Expire {
 	return Expire{
 		Key:            req.Key,
@@ -51,12 +49,10 @@ type CopyPlaceholders struct {
 	Placeholders []LongLock
 }
 
-// Request converts the CopyPlaceholders to the generic Request that is sent to a node.
 func (c CopyPlaceholders) Request() Request {
 	return Request{Op: OpCopyPlaceholders, Next: c.Copier, Live: c.Turn, long: &longLockFields{locks: c.Placeholders}}
 }
 
-// CopyPlaceholdersOf reads the parameters of the CopyPlaceholders operation from a generic Request.
 func CopyPlaceholdersOf(req *Request) CopyPlaceholders {
 	return CopyPlaceholders{Copier: req.Next, Turn: req.Live, Placeholders: req.long.orZero().locks}
 }

@@ -15,12 +15,10 @@ type AcquireAll struct {
 	Standing      Standing
 }
 
-// Request converts the AcquireAll to the generic Request that is sent to a node.
 func (a AcquireAll) Request() Request {
 	return Request{Op: OpAcquireAll, All: a.Entries, TTL: a.TTL, Token: a.ProposedToken, Standing: a.Standing}
 }
 
-// AcquireAllOf reads the parameters of the AcquireAll operation from a generic Request.
 func AcquireAllOf(req *Request) AcquireAll {
 	return AcquireAll{Entries: req.All, TTL: req.TTL, ProposedToken: req.Token, Standing: req.Standing}
 }

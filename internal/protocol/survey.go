@@ -17,12 +17,10 @@ type Survey struct {
 	Cursor string
 }
 
-// Request converts the Survey to the generic Request that is sent to a node.
 func (s Survey) Request() Request {
 	return Request{Op: OpSurvey, Other: s.Pattern, Value: s.Cursor}
 }
 
-// SurveyOf reads the parameters of the Survey operation from a generic Request.
 func SurveyOf(req *Request) Survey {
 	return Survey{Pattern: req.Other, Cursor: req.Value}
 }
@@ -75,7 +73,6 @@ func SurveyReplyOf(reply *Reply) SurveyReply {
 	}
 }
 
-// Reply converts the SurveyReply to the generic Reply that a node returns.
 func (s SurveyReply) Reply() Reply {
 	reply := Reply{Vote: quorum.Granted, State: s.State, Identity: s.Identity, Now: s.Now, MaxTTL: s.MaxTTL, Key: s.Cursor}
 	return withTTLs(reply, 0, s.LongLockTTL, s.HasPlaceholders)
