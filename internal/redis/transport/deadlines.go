@@ -5,6 +5,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/transport/health"
+	"github.com/quorumlock/redlock/internal/redis/transport/ledger"
 )
 
 // maxRestartsAfterProcessStall limits how many consecutive times the node timeout is restarted because this process, not
@@ -135,7 +136,7 @@ func (d *deadlines) stallTimeoutOf(c *call) *protocol.StallTimeout {
 // withoutStallTimeout returns when a call that was queued at the given time is overdue, unless it has a StallTimeout.
 func (d *deadlines) withoutStallTimeout(win *window, queuedAt time.Time) time.Time {
 	deadline := latest(queuedAt, d.silentSince).Add(d.timeout)
-	return latest(queuedAt, earliest(deadline, d.failsFastFrom(win)))
+	return latest(queuedAt, ledger.Earliest(deadline, d.failsFastFrom(win)))
 }
 
 // forCall returns when a call must next be checked for a timeout.
@@ -164,12 +165,12 @@ func (d *deadlines) next(win *window, queues *sendQueues) time.Time {
 	deadline := d.forWindow(win)
 	for c := range win.calls {
 		if c.handler != nil {
-			deadline = earliest(deadline, d.forCall(win, c))
+			deadline = ledger.Earliest(deadline, d.forCall(win, c))
 		}
 	}
 	for _, queue := range []callQueue{queues.ordinary, queues.priority} {
 		for _, c := range queue {
-			deadline = earliest(deadline, d.forCall(win, c))
+			deadline = ledger.Earliest(deadline, d.forCall(win, c))
 			if !c.waitsOutStall {
 				break // The remaining calls were queued later.
 			}
@@ -181,14 +182,6 @@ func (d *deadlines) next(win *window, queues *sendQueues) time.Time {
 // latest returns the later of two times.
 func latest(a, b time.Time) time.Time {
 	if b.After(a) {
-		return b
-	}
-	return a
-}
-
-// earliest returns the earlier of two times. A zero time means never.
-func earliest(a, b time.Time) time.Time {
-	if a.IsZero() || (!b.IsZero() && b.Before(a)) {
 		return b
 	}
 	return a

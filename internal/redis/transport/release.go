@@ -61,7 +61,7 @@ func (n *Node) handleReleaseTimer() {
 	for _, release := range due {
 		n.submitInternalLocked(release)
 	}
-	n.releaseAlarm.ringBy(earliest(nextExpiry, nextRetry))
+	n.releaseAlarm.ringBy(ledger.Earliest(nextExpiry, nextRetry))
 }
 
 // makeAllReleasesDueLocked makes all pending releases due at once, when the server is back.

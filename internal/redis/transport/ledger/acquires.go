@@ -98,7 +98,7 @@ func (l *Ledger[C]) ExpireAcquires(now time.Time) (next time.Time) {
 			continue
 		}
 		if expiry := acquire.gaveUpWaitingAt.Add(acquire.ttl); expiry.After(now) {
-			next = earliest(next, expiry)
+			next = Earliest(next, expiry)
 		} else {
 			delete(l.unconfirmed, value)
 		}

@@ -81,8 +81,8 @@ func (l *Ledger[C]) Trim() {
 	}
 }
 
-// earliest returns the earlier of two times. A zero time means never.
-func earliest(a, b time.Time) time.Time {
+// Earliest returns the earlier of two times. A zero time means never.
+func Earliest(a, b time.Time) time.Time {
 	if a.IsZero() || (!b.IsZero() && b.Before(a)) {
 		return b
 	}

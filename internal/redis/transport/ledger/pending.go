@@ -143,9 +143,9 @@ func (l *Ledger[C]) StartDue(limit int, now time.Time) (due []protocol.Request, 
 		case p.isQueuedOrInFlight():
 			// Its reply decides whether there is another attempt.
 		case inProgress >= limit:
-			next = earliest(next, now.Add(minReleaseRetryDelay/5))
+			next = Earliest(next, now.Add(minReleaseRetryDelay/5))
 		case p.dueAt.After(now):
-			next = earliest(next, p.dueAt)
+			next = Earliest(next, p.dueAt)
 		default:
 			inProgress++
 			due = append(due, p.startAttempt(now))
