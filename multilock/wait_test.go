@@ -112,7 +112,7 @@ func TestMemberFailsInTheMiddle(t *testing.T) {
 		t.runOnAllNodes(d, "RPUSH", "lock:y", "a list")
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		t.requireErrorIsOnly(errOf(setOfXAndY(a, d).Lock(ctx)), redlock.ErrNoQuorum)
+		t.requireErrorIsOnly(errOf(setOfXAndY(a, d).Lock(ctx)), redlock.ErrWrongType)
 		t.runOnAllNodes(d, "DEL", "lock:y")
 	})
 }

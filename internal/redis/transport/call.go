@@ -114,7 +114,7 @@ func (c *call) outcomeDecidedByOtherNodes() bool {
 }
 
 // isObsoleteForce reports whether the call is a forced unlock that is decided, or whose caller has given up. Sent late,
-// it could delete the next holder's lock.
+// it could delete a lock after the caller has been told the result.
 func (c *call) isObsoleteForce() bool {
 	return c.req.Op == protocol.OpForce && c.outcomeDecidedByOtherNodes()
 }

@@ -6,9 +6,9 @@ import (
 	"github.com/quorumlock/redlock/internal/protocol"
 )
 
-// IsSafeToRepeat reports whether a request may be sent again although it may have been executed (R6). A Force
-// without values could, in its second run, delete the lock of the next holder. The second run of a SetMaxTTL would
-// report the new MaxTTL as the old one. A handoff counts as safe, because a plain release is sent in its place.
+// IsSafeToRepeat reports whether a request may be sent again although it may have been executed (R6). The second run
+// of a Force would report that it has found no lock, and that of a SetMaxTTL would report the new MaxTTL as the old one.
+// A handoff counts as safe, because a plain release is sent in its place.
 func IsSafeToRepeat(op protocol.Op) bool { return op != protocol.OpForce && op != protocol.OpSetMaxTTL }
 
 // MayFollowOwnChange reports whether a result is also what a request gets if an earlier run has made its change.
