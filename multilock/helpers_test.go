@@ -125,7 +125,7 @@ func errOf[T any](_ T, err error) error { return err }
 func (t *fixture) requireErrorIsOnly(err error, kinds ...error) {
 	t.Helper()
 	for _, kind := range []error{
-		redlock.ErrHeld, redlock.ErrNoQuorum, redlock.ErrLost, redlock.ErrReleased, redlock.ErrNotHeld,
+		redlock.ErrHeld, redlock.ErrNoQuorum, redlock.ErrLost, redlock.ErrReleased, redlock.ErrNotHeld, redlock.ErrWrongType,
 		redlock.ErrClosed, redlock.ErrDuplicateNode, redlock.ErrConfig, context.Canceled, context.DeadlineExceeded,
 	} {
 		if errors.Is(err, kind) != slices.Contains(kinds, kind) {
