@@ -15,6 +15,17 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
+// Subtests that share a fleet use the same names, so the cleanup must not leave a held lock to expire.
+func TestCleanupReleasesHeldLocks(t *testing.T) {
+	fleet := redlocktest.New(t, 1, redlocktest.Piped())
+	for range 2 {
+		t.Run("the same name", func(t *testing.T) {
+			_, err := fleet.Locker(t).TryLock(t.Context(), "x", redlock.Lease(time.Hour))
+			require.NoError(t, err)
+		})
+	}
+}
+
 func TestNewLockerGrantsImmediatelyAndClosesWithItsTest(t *testing.T) {
 	var lock *redlock.Lock
 	use := func(t *testing.T) {
