@@ -13,7 +13,7 @@ import (
 	"github.com/quorumlock/redlock/node"
 )
 
-var errNotUnlocked = errors.New("Unlock was not called in time")
+var errNotUnlocked = errors.New("not unlocked in time, and left to expire")
 
 // abandonedReportDelay is how long abandoned releases are collected for one event. A node that is down for long may
 // cause one for every Unlock.
