@@ -108,8 +108,8 @@ func (t *Table) Schema() string {
 //
 // On PostgreSQL, Create returns [redlock.ErrConfig] if the name has no schema and is ambiguous, because roles with
 // different search paths could then use different tables. The error names the [WithTable] call to add. A name is
-// ambiguous if a later schema of the search path has the table, or if the table does not exist and the path has several
-// schemas of which the first is not public.
+// ambiguous if another schema of the database has the table, or if the table does not exist and the first schema of the
+// search path is not public. A path with only one schema is accepted, unless Create would add a second table to public.
 func (t *Table) Create(ctx context.Context) error {
 	if t.db == nil {
 		return errNoDatabase

@@ -50,6 +50,13 @@ func TestCreateRefusesOnlyAnAmbiguousName(t *testing.T) {
 		{path: "missing,app"},
 		{path: "app,pg_catalog,pg_temp"},
 		{path: "public,app"},
+		{path: "public"},
+		{path: "public", withTable: []string{"app", "public"}},
+		{path: "public", withTable: []string{"app"}, suggested: "app"},
+		{path: "app,public", withTable: []string{"common"}, suggested: "common"},
+		{path: "app,public", withTable: []string{"app", "common"}, suggested: "app"},
+		{path: "common,public", withTable: []string{"app", "common"}, suggested: "app"},
+		{path: "public,common", withTable: []string{"app", "common"}, suggested: "common"},
 		{path: "app,public", withTable: []string{"app"}},
 		{path: "app,public", suggested: "public"},
 		{path: "app,common", suggested: "common"},
@@ -89,6 +96,17 @@ func TestSuggestedNameSharesTheTableBetweenRoles(t *testing.T) {
 	worker := session.mustCreateFences(t, fence.WithTable(shared))
 	require.NoError(t, api.Tx(t.Context(), newerHolder, doNothing))
 	require.ErrorIs(t, worker.Tx(t.Context(), olderHolder, doNothing), fence.ErrStale)
+}
+
+// The catalog shows a table even if the role may not use its schema. PostgreSQL stores the name in lower case.
+func TestCreateFindsATableInAPrivateSchema(t *testing.T) {
+	db := postgres.newDatabase(t)
+	db.mustExec(t, "CREATE SCHEMA worker")
+	db.mustCreateFences(t, fence.WithTable("worker.redlock_fences"))
+	session := db.open(t, "user="+db.mustCreateRole(t, "account"))
+	fences, err := fence.New(session.DB, db.dialect, fence.WithTable("Redlock_Fences"))
+	require.NoError(t, err)
+	require.ErrorIs(t, fences.Create(t.Context()), redlock.ErrConfig)
 }
 
 // The suggestion must also work for a schema whose name needs quotes.
