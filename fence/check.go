@@ -26,8 +26,8 @@ type SQLTx interface {
 //
 // Call Check before any read or write, because a read may fix a snapshot that lacks the previous holder's writes. A
 // rollback undoes the check, so commit even a transaction that only reads or finds no row, and do not call Check inside
-// a savepoint or nested transaction. Rolling back to a later savepoint keeps the check. Check does not limit how long
-// the transaction may be idle; see "Suspended transactions" in the package documentation.
+// [Table.Tx], a savepoint or a nested transaction. Rolling back to a later savepoint keeps the check. Check does not
+// limit how long the transaction may be idle; see "Suspended transactions" in the package documentation.
 //
 // Check returns [ErrStale] for a stale holder, and [github.com/quorumlock/redlock/redlock.ErrConfig] if the [Holder]
 // is not supported or tx is a pool or connection. After any error it rolls tx back, so that tx cannot be committed.

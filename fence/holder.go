@@ -43,8 +43,8 @@ type Holder interface {
 // or after [redlock.Lock.Detach]. name and token are the Name and Token of one exclusive [redlock.Lock]. Never send the
 // token of a shared lock or a permit.
 //
-// For a multi-lock, check each of its Locks in the same transaction, before any read and in ascending order of their
-// names: pass the first to [Table.Tx], and the others to [Table.Check] at the start of the function.
+// For a multi-lock, begin your own transaction and pass each of its Locks to [Table.Check], before any read and in
+// ascending order of their names. Limit its idle time; see "Suspended transactions" in the package documentation.
 //
 // The table accepts a remote token until a later holder has committed, even if the lock has been released. A request
 // that is delivered twice is therefore applied twice, unless it has an idempotency key.

@@ -21,8 +21,8 @@ const savepoint = "redlock_fence_checked"
 // undoes everything that fn did, but commits the holder's token, so that a previous holder can no longer insert the row.
 //
 // Tx waits while another transaction for the same lock name is open, so do not nest calls. For several names, pass a
-// multi-lock, or call [Table.Check] at the start of fn, in ascending order of the names. Those checks are committed
-// only if fn returns nil. On PostgreSQL, the transaction fails if it is idle for 10 s; see [WithIdleTimeout].
+// multi-lock, or begin your own transaction and call [Table.Check] for each name in ascending order. On PostgreSQL, the
+// transaction fails if it is idle for 10 s; see [WithIdleTimeout].
 //
 // Tx can return the following errors:
 //
@@ -50,30 +50,29 @@ func (t *Table) Tx(ctx context.Context, holder Holder, fn func(tx *sql.Tx) error
 	defer tx.Rollback() // This has no effect after Commit.
 
 	began := time.Now()
-	err = t.checkAndRun(ctx, tx, grants, fn)
-	var noRowsErr error
-	if errors.Is(err, sql.ErrNoRows) {
-		noRowsErr = err
-		err = undoWrites(ctx, tx, noRowsErr)
-	}
+	runErr := t.checkAndRun(ctx, tx, grants, fn)
+	abortErr := recoverFromNoRows(ctx, tx, runErr)
 	// A lost lock usually surfaces as a cancelled context or a closed connection, which would hide the cause.
-	if staleErr := checkHeld(grants); staleErr != nil && !errors.Is(err, ErrStale) {
-		return errors.Join(staleErr, err)
+	if staleErr := checkHeld(grants); staleErr != nil && !errors.Is(abortErr, ErrStale) {
+		return errors.Join(staleErr, abortErr)
 	}
-	if err != nil {
-		return t.explainIdleTimeout(err, began)
+	if abortErr != nil {
+		return t.explainIdleTimeout(abortErr, began)
 	}
 	if err := tx.Commit(); err != nil {
 		return fmt.Errorf("fence: commit: %w", t.explainIdleTimeout(err, began))
 	}
-	return noRowsErr
+	return runErr // This is nil or matches sql.ErrNoRows.
 }
 
-// undoWrites returns the transaction to its state after the check. Its error does not wrap noRowsErr, because the caller
-// would then rely on a read that is not fenced.
-func undoWrites(ctx context.Context, tx *sql.Tx, noRowsErr error) error {
+// recoverFromNoRows returns the error that prevents the commit, if any. After sql.ErrNoRows, it undoes fn's writes so
+// that the check can be committed. Its error never matches sql.ErrNoRows, or the caller would rely on an unfenced read.
+func recoverFromNoRows(ctx context.Context, tx *sql.Tx, runErr error) error {
+	if !errors.Is(runErr, sql.ErrNoRows) {
+		return runErr
+	}
 	if _, err := tx.ExecContext(ctx, "ROLLBACK TO SAVEPOINT "+savepoint); err != nil {
-		return fmt.Errorf("fence: keep the check after %q: %w", noRowsErr, err)
+		return fmt.Errorf("fence: keep the check after %q: %w", runErr, err)
 	}
 	return nil
 }

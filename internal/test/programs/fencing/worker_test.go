@@ -208,20 +208,26 @@ func (w *worker) inTransaction(ctx context.Context, lock *multilock.Lock, fn fun
 	case fenceWithLock:
 		return w.fences.Tx(ctx, lock, fn)
 	case fenceWithTokens:
-		return txWithTokens(ctx, w.fences, lock, fn)
+		return w.txWithTokens(ctx, lock, fn)
 	}
 	return database{DB: w.db}.inTransaction(ctx, sql.LevelDefault, fn)
 }
 
 // txWithTokens checks a multi-lock of two names as another process would, following the comment of fence.Remote.
-func txWithTokens(ctx context.Context, fences *fence.Table, lock *multilock.Lock, fn func(*sql.Tx) error) error {
+func (w *worker) txWithTokens(ctx context.Context, lock *multilock.Lock, fn func(*sql.Tx) error) error {
 	first, second := lock.Locks()[0], lock.Locks()[1]
 	if first.Name() > second.Name() {
 		first, second = second, first
 	}
-	return fences.Tx(ctx, fence.Remote(first.Name(), first.Token()), func(tx *sql.Tx) error {
-		if err := fences.Check(ctx, tx, fence.Remote(second.Name(), second.Token())); err != nil {
+	return database{DB: w.db}.inTransaction(ctx, sql.LevelDefault, func(tx *sql.Tx) error {
+		limit := fmt.Sprintf("SET LOCAL idle_in_transaction_session_timeout = %d", transferTTL.Milliseconds())
+		if _, err := tx.ExecContext(ctx, limit); err != nil {
 			return err
+		}
+		for _, member := range []*redlock.Lock{first, second} {
+			if err := w.fences.Check(ctx, tx, fence.Remote(member.Name(), member.Token())); err != nil {
+				return err
+			}
 		}
 		return fn(tx)
 	})
