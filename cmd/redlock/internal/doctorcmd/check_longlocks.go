@@ -90,6 +90,10 @@ func (r *fleetReport) checkLongLocks(fleet []*nodeReport) {
 	if ttl == 0 || first.guardOff {
 		return
 	}
+	restartRisk := first.whyRestartMayLoseLocks()
+	if len(fleet) == 1 && first.Epoch.holdsLongLocks && restartRisk != "" {
+		r.restartLosesLongLocks = true
+	}
 	level := warning
 	var risk string
 	switch {
@@ -98,16 +102,13 @@ func (r *fleetReport) checkLongLocks(fleet []*nodeReport) {
 	case len(fleet) > 1:
 		level = note
 		risk = "only if every node that stores it loses its copy. Restart nodes one at a time"
+	case restartRisk != "":
+		risk = "if the single node restarts, because " + restartRisk
 	case first.Replicas > 0 || first.behindSentinel:
 		risk = "if the single node fails over before the lock is replicated. Use three nodes"
-	case first.replaySkipsWrites:
-		risk = "if the single node restarts, because it would skip writes in its append-only file"
 	case first.Persistence.summary() == "aof always":
 		level = note
 		risk = "only if the single node loses its disk or is flushed"
-	case first.Persistence.summary() == "none":
-		risk = "if the single node restarts, because persistence is disabled. " + persistenceAdvice
-		r.restartLosesLongLocks = r.restartLosesLongLocks || first.Epoch.holdsLongLocks
 	default:
 		risk = "if the single node crashes before the lock is written to disk. " + persistenceAdvice
 	}
@@ -116,6 +117,21 @@ func (r *fleetReport) checkLongLocks(fleet []*nodeReport) {
 			"can hold the same long lock %s",
 			display.Duration(ttl), risk)
 	}
+}
+
+// whyRestartMayLoseLocks returns "" if the node is known to keep its locks in a planned restart, or can fail over first.
+func (n *nodeReport) whyRestartMayLoseLocks() string {
+	switch {
+	case n.replaySkipsWrites || n.mayNotDryRun || n.replayProbeErr != nil:
+		return "it may skip writes in its append-only file"
+	case n.Replicas > 0 || n.behindSentinel:
+		return ""
+	case n.Persistence.summary() == "none":
+		return "persistence is disabled. " + persistenceAdvice
+	case n.Persistence.summary() == "":
+		return "persistence may be disabled. " + persistenceAdvice
+	}
+	return ""
 }
 
 // persistenceAdvice explains how a single node can keep its long locks. It advises against a restart, because a server

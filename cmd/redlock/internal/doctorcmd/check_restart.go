@@ -139,6 +139,8 @@ func (r *fleetReport) checkSafeToRestart() {
 	case r.SafeToRestart && slices.ContainsFunc(r.Nodes, (*nodeReport).needsReplicas):
 		r.addFleetFinding(note, "it is safe to restart, replace or fail over one server now, provided that all "+
 			"clients use this node list. Run doctor again before moving on to the next server")
+	case r.SafeToRestart && r.Nodes[0].layout.N == 1 && longLockTTLOf(r.Nodes) > 0:
+		r.addFleetFinding(note, "it is safe to restart one node now if it keeps its data, which includes long locks")
 	case r.SafeToRestart:
 		r.addFleetFinding(note, "it is safe to restart or replace one node now, "+
 			"provided that all clients use this node list")

@@ -85,8 +85,9 @@ func (r *fleetReport) checkReplay(n *nodeReport) {
 			"+pexpireat +unlink +select in the server's ACL or configuration file. %s", bug, see)
 	case n.replaySkipsWrites:
 		r.addFinding(problem, n, "a restart would lose locks and fencing token counters, so a lock can have two "+
-			"holders: %s. If no client uses the default user, disable it but keep its permissions: put "+
-			`"user default off ~* +@all" in the server's ACL or configuration file. %s`, bug, see)
+			`holders: %s. If no client uses the default user, put "user default off ~* +@all" in the server's ACL or `+
+			"configuration file. Otherwise, add your lock user's key patterns and +select +set +pexpireat +del +unlink "+
+			"+zadd +zrem to the default user there. %s", bug, see)
 	case n.mayNotDryRun:
 		r.addFinding(warning, n, "cannot check whether locks survive a restart: %s. If that user is restricted, a "+
 			"lock can have two holders. To check, run doctor as an administrator, or run ACL SETUSER %s +acl|dryrun. %s",

@@ -38,7 +38,7 @@ type fleetReport struct {
 	masterIsIndispensable bool
 	// lacksSpareReplica is true if some master behind Sentinel cannot spare another server of its deployment.
 	lacksSpareReplica bool
-	// restartLosesLongLocks is true if some long lock is held only by a node that keeps nothing on disk.
+	// restartLosesLongLocks is true if some long lock is held only by a node that may lose it in a restart.
 	restartLosesLongLocks bool
 	// restartAwaitsUnresponsiveNode is true if a node that restarts now could not copy the long locks, and would have
 	// to wait until they expire.
