@@ -105,6 +105,7 @@ func TestDoctorIsReadOnly(t *testing.T) {
 	s.run("nodes 3 processes durable")
 	locker := s.mustOpenLocker()
 	s.requireAcquired(locker.Lock(ctx, "a"))
+	require.NoError(t, s.locks["a"].Unlock(ctx))
 	require.NoError(t, locker.Close())
 	s.run("node 12 restarted")
 	info := func(n *redlocktest.Node, field string) string {
