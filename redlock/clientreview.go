@@ -21,6 +21,9 @@ var errWrappedClient = errors.New("requests use the connection pool and hooks of
 	"so pool exhaustion can cause lost locks, waiters must poll, and health checks of idle nodes are traced: " +
 	"pass the underlying *redis.Client")
 
+// renameAdvice is for a skipped hook that no namespace can replace.
+const renameAdvice = "pass a client without that hook, and change your lock names in the same way if other clients apply the hook to their locks"
+
 // clientReview checks the application's go-redis clients for a constructor. Its check methods return an error if the
 // Locker must not use a client. They collect lesser problems as warnings, and record a hook's key prefix in the settings.
 type clientReview struct {
@@ -37,7 +40,7 @@ func (r *clientReview) checkNode(client redis.UniversalClient) error {
 		return errHooksUnavoidable
 	}
 	inner := userclient.Unwrap(client)
-	if err := r.checkFields(inner); err != nil {
+	if err := userclient.CheckHookFields(inner); err != nil {
 		return err
 	}
 	single, pipelined := r.probe(inner)
@@ -60,7 +63,7 @@ func (r *clientReview) checkNode(client redis.UniversalClient) error {
 
 // checkBypassed reviews a ClusterClient from which the Locker takes only the options, and whose hooks it therefore skips.
 func (r *clientReview) checkBypassed(client *redis.ClusterClient) error {
-	if err := r.checkFields(client); err != nil {
+	if err := userclient.CheckHookFields(client); err != nil {
 		return err
 	}
 	lockerKey, err := r.checkServerClients(client)
@@ -68,17 +71,10 @@ func (r *clientReview) checkBypassed(client *redis.ClusterClient) error {
 		return err
 	}
 	hookedKey := r.probeCommand(client).Key
-	if hookedKey == lockerKey {
-		return nil // The option NewClient adds the same hook.
+	if hookedKey == userclient.SampleKey || hookedKey == lockerKey {
+		return nil // The ClusterClient changes no keys, or the option NewClient adds the same hook.
 	}
-	// Any other change by the hooks of NewClient applies to the application's keys and the Locker's keys alike.
-	return r.compareKeys(hookedKey, userclient.SampleKey)
-}
-
-// checkFields refuses a client whose hooks are unreadable. An unreadable closed state only keeps the Locker running.
-func (r *clientReview) checkFields(client redis.UniversalClient) error {
-	r.warn(userclient.CheckClosedField(client))
-	return userclient.CheckHookFields(client)
+	return r.checkSkippedHook(hookedKey)
 }
 
 // checkServerClients reviews the hooks that the option NewClient adds, and returns what the Locker's sample key becomes.
@@ -86,7 +82,7 @@ func (r *clientReview) checkServerClients(client *redis.ClusterClient) (lockerKe
 	const skipsHooks = false
 	server := cluster.FromOptions(client.Options(), r.settings.NodeTimeout, skipsHooks).NewSlotClient(0)
 	defer server.Close()
-	if err := r.checkFields(server); err != nil {
+	if err := userclient.CheckHookFields(server); err != nil {
 		return "", err
 	}
 	single, pipelined := r.probe(server)
@@ -136,29 +132,38 @@ func (r *clientReview) probeCommand(client redis.UniversalClient) userclient.Pro
 }
 
 // compareKeys returns an error if the hooks change the application's keys in a way that the Locker's keys lack. Its
-// arguments are what the sample key becomes for each. An empty key shows nothing about the hooks.
+// arguments are what the sample key becomes for each.
 func (r *clientReview) compareKeys(hookedKey, lockerKey string) error {
-	if hookedKey == userclient.SampleKey || hookedKey == "" || lockerKey == "" {
+	if hookedKey == userclient.SampleKey {
 		return nil
 	}
-	keys := &r.settings.Keys
-	prefix, isPrefixed := strings.CutSuffix(hookedKey, userclient.SampleKey)
+	lockerPrefix, isPrefixed := strings.CutSuffix(lockerKey, userclient.SampleKey)
 	if hookedKey == lockerKey {
 		if isPrefixed {
-			keys.HookPrefix = prefix
+			r.settings.Keys.HookPrefix = lockerPrefix
 		}
 		return nil
 	}
-	// The namespace comes after the prefix of any hook that the Locker does run.
-	missing, canFollow := strings.CutPrefix(prefix, strings.TrimSuffix(lockerKey, userclient.SampleKey))
-	fitsNamespace := isPrefixed && canFollow && !(r.hasVoters && strings.Contains(missing, "{"))
-	if fitsNamespace && strings.HasPrefix(string(keys.Namespace), missing) {
-		return nil
+	// A namespace comes after the prefix of the hooks that the Locker runs, so it can only replace what follows that prefix.
+	if rest, found := strings.CutPrefix(hookedKey, lockerPrefix); found {
+		return r.checkSkippedHook(rest)
 	}
-	advice := "pass a client without that hook, and change your lock names in the same way if other clients apply the hook to their locks"
-	if fitsNamespace {
-		advice = r.namespaceAdvice(missing)
+	return skippedHookError(hookedKey, renameAdvice)
+}
+
+// checkSkippedHook returns an error unless the namespace replaces a skipped hook that turns the sample key into hookedKey.
+func (r *clientReview) checkSkippedHook(hookedKey string) error {
+	prefix, isPrefixed := strings.CutSuffix(hookedKey, userclient.SampleKey)
+	switch {
+	case !isPrefixed, r.hasVoters && strings.Contains(prefix, "{"):
+		return skippedHookError(hookedKey, renameAdvice)
+	case !strings.HasPrefix(string(r.settings.Keys.Namespace), prefix):
+		return skippedHookError(hookedKey, r.namespaceAdvice(prefix))
 	}
+	return nil
+}
+
+func skippedHookError(hookedKey, advice string) error {
 	return fmt.Errorf("a hook rewrites the key %q to %q, but not for this Locker, "+
 		"so a client that applies the hook could hold the same lock: %s", userclient.SampleKey, hookedKey, advice)
 }
@@ -175,9 +180,9 @@ func (r *clientReview) namespaceAdvice(prefix string) string {
 	return advice + "; if no client applies the hook to its locks, you can instead pass a client without that hook"
 }
 
-// warn records a problem, unless it is nil or another client has had the same problem.
+// warn records a problem, unless another client has had the same problem.
 func (r *clientReview) warn(problem error) {
-	if problem != nil && !slices.Contains(r.warnings, problem.Error()) {
+	if !slices.Contains(r.warnings, problem.Error()) {
 		r.warnings = append(r.warnings, problem.Error())
 	}
 }

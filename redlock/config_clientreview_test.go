@@ -20,16 +20,3 @@ func TestClientTypeWithUnreadableHooksIsRefused(t *testing.T) {
 		}
 	}
 }
-
-// In the oldest supported go-redis, a zero Ring has a list of hooks but no closed state.
-func TestUnreadableClosedStateGetsOneWarning(t *testing.T) {
-	review := clientReview{settings: new(settings.Locker)}
-	for range 3 {
-		if err := review.checkNode(new(redis.Ring)); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if len(review.warnings) != 1 || !strings.Contains(review.warnings[0], "closed state") {
-		t.Errorf("got the warnings %q", review.warnings)
-	}
-}

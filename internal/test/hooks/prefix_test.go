@@ -209,6 +209,44 @@ func TestRejectedSamplePipelineIsNotTakenForAMissingPrefix(t *testing.T) {
 	})
 }
 
+// openBreaker is a hook that rejects all commands and pipelines.
+type openBreaker struct{ hook }
+
+func (openBreaker) ProcessHook(redis.ProcessHook) redis.ProcessHook {
+	return func(context.Context, redis.Cmder) error { return errors.New("the circuit is open") }
+}
+
+func (openBreaker) ProcessPipelineHook(redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return func(context.Context, []redis.Cmder) error { return errors.New("the circuit is open") }
+}
+
+func TestHookThatStopsTheSampleDoesNotHideASkippedPrefix(t *testing.T) {
+	prefixes := keyAffixHook("prod:", "")
+	prefixesSingle := hook{single: prefixes.single}
+	tracer := hook{single: func(redis.Cmder) { panic("no span in the context") }}
+	for name, tc := range map[string]struct {
+		hooks  []redis.Hook
+		option redlock.Option
+	}{
+		"breaker first":         {[]redis.Hook{openBreaker{}, prefixes}, redlock.WithoutHooks()},
+		"breaker last":          {[]redis.Hook{prefixes, openBreaker{}}, redlock.WithoutHooks()},
+		"tracer first":          {[]redis.Hook{tracer, prefixes}, redlock.WithoutHooks()},
+		"tracer last":           {[]redis.Hook{prefixes, tracer}, redlock.WithoutHooks()},
+		"pipelines lack prefix": {[]redis.Hook{openBreaker{}, prefixesSingle}, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				clients := newClients(t, newFleet(t))
+				for _, h := range tc.hooks {
+					clients[0].AddHook(h)
+				}
+				assertNewFails(t, `use WithNamespace("prod:")`, clients, tc.option)
+				newLocker(t, clients, tc.option, redlock.WithNamespace("prod:"))
+			})
+		})
+	}
+}
+
 // Two services have the same hook, but only one routes its reads, so only its Locker skips the hook.
 func TestNamespaceReplacesASkippedHookBehindSentinel(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)

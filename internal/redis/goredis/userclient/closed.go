@@ -13,16 +13,6 @@ import (
 //
 // The only exported way is to run a command and look for redis.ErrClosed, but hooks would see each such command.
 func ClosedCheck(client redis.UniversalClient) func() bool {
-	if isClosed := findClosedCheck(client); isClosed != nil {
-		return isClosed
-	}
-	return neverClosed
-}
-
-func neverClosed() bool { return false }
-
-// findClosedCheck returns nil if the fields are unreadable.
-func findClosedCheck(client redis.UniversalClient) func() bool {
 	value := reflect.ValueOf(client)
 	switch client.(type) {
 	case *redis.Client:
@@ -35,7 +25,9 @@ func findClosedCheck(client redis.UniversalClient) func() bool {
 	return neverClosed
 }
 
-// poolClosedCheck is findClosedCheck for a connection pool, whose flag has a different type in older versions.
+func neverClosed() bool { return false }
+
+// poolClosedCheck is ClosedCheck for a connection pool, whose flag has a different type in older versions.
 func poolClosedCheck(pool reflect.Value) func() bool {
 	if flag := addressOfField[atomic.Uint32](pool, "_closed"); flag != nil {
 		return func() bool { return flag.Load() != 0 }
@@ -43,15 +35,15 @@ func poolClosedCheck(pool reflect.Value) func() bool {
 	if flag := addressOfField[uint32](pool, "_closed"); flag != nil {
 		return func() bool { return atomic.LoadUint32(flag) != 0 }
 	}
-	return nil
+	return neverClosed
 }
 
-// guardedClosedCheck is findClosedCheck for a struct whose field mu guards its field closed.
+// guardedClosedCheck is ClosedCheck for a struct whose field mu guards its field closed.
 func guardedClosedCheck(owner reflect.Value) func() bool {
 	mu := addressOfField[sync.RWMutex](owner, "mu")
 	closed := addressOfField[bool](owner, "closed")
 	if mu == nil || closed == nil {
-		return nil
+		return neverClosed
 	}
 	return func() bool {
 		mu.RLock()

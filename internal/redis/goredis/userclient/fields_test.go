@@ -2,7 +2,6 @@ package userclient
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -16,10 +15,6 @@ import (
 
 func failDial(context.Context, string, string) (net.Conn, error) { return nil, io.EOF }
 
-func checkFields(client redis.UniversalClient) error {
-	return errors.Join(CheckHookFields(client), CheckClosedField(client))
-}
-
 func TestFieldsOfEveryClientAreReadable(t *testing.T) {
 	addrs := []string{"127.0.0.1:1"}
 	failover := &redis.FailoverOptions{MasterName: "m", SentinelAddrs: addrs, Dialer: failDial}
@@ -32,7 +27,7 @@ func TestFieldsOfEveryClientAreReadable(t *testing.T) {
 		"ring":             redis.NewRing(new(redis.RingOptions)),
 	} {
 		t.Run(name, func(t *testing.T) {
-			if err := checkFields(client); err != nil {
+			if err := CheckHookFields(client); err != nil {
 				t.Error(err)
 			}
 			hooksBefore := len(Hooks(client))
@@ -74,13 +69,13 @@ func TestUnreadableFieldsAreReported(t *testing.T) {
 	if ClosedCheck(client)() {
 		t.Error("the client counts as closed")
 	}
-	err := checkFields(client)
-	for _, text := range []string{"the hooks", "closed state", redis.Version()} {
+	err := CheckHookFields(client)
+	for _, text := range []string{"the hooks", redis.Version()} {
 		if !strings.Contains(fmt.Sprint(err), text) {
 			t.Errorf("got %v, want it to mention %q", err, text)
 		}
 	}
-	if err := checkFields(struct{ redis.UniversalClient }{}); err != nil {
+	if err := CheckHookFields(struct{ redis.UniversalClient }{}); err != nil {
 		t.Errorf("an application's own client type: %v", err)
 	}
 }
@@ -100,7 +95,7 @@ func TestFieldsOfAnotherTypeAreNotRead(t *testing.T) {
 		"no fields":     reflect.ValueOf(new(struct{})),
 		"no struct":     {},
 	} {
-		if guardedClosedCheck(owner) != nil || poolClosedCheck(owner) != nil {
+		if guardedClosedCheck(owner)() || poolClosedCheck(owner)() {
 			t.Errorf("%s: the fields were accepted", name)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -14,8 +15,7 @@ const SampleKey = "sample-key"
 
 // Probe is the result of passing a sample command through a client's hooks. No server receives the command.
 type Probe struct {
-	// Key is what the hooks have made of SampleKey. It is empty if a hook, such as an open circuit breaker, has stopped
-	// the command.
+	// Key is what the hooks have made of SampleKey.
 	Key string
 	// Panic is non-nil if a hook has panicked.
 	Panic error
@@ -23,52 +23,48 @@ type Probe struct {
 
 // ProbeCommand probes the hooks for single commands.
 func ProbeCommand(client redis.UniversalClient, timeout time.Duration) Probe {
-	return probeSingle(client, timeout, newScript(SampleKey))
+	return probe(client, timeout, wrapSingle, newScript(SampleKey))
 }
 
 // PanicOnSetup returns the panic of a hook for HELLO, with which go-redis sets up each connection.
 func PanicOnSetup(client redis.UniversalClient, timeout time.Duration) error {
-	return probeSingle(client, timeout, redis.NewMapStringInterfaceCmd(context.Background(), "hello", 2)).Panic
+	return probe(client, timeout, wrapSingle, redis.NewMapStringInterfaceCmd(context.Background(), "hello", 2)).Panic
 }
 
 // PanicOnDiscovery returns the panic of a hook for CLUSTER SLOTS.
 func PanicOnDiscovery(client redis.UniversalClient, timeout time.Duration) error {
-	return probeSingle(client, timeout, redis.NewClusterSlotsCmd(context.Background(), "cluster", "slots")).Panic
-}
-
-func probeSingle(client redis.UniversalClient, timeout time.Duration, sample redis.Cmder) Probe {
-	var key string
-	run := func(_ context.Context, cmd redis.Cmder) error {
-		key = keyOfScript(cmd, key)
-		return nil
-	}
-	for _, hook := range slices.Backward(Hooks(client)) {
-		if wrapped := hook.ProcessHook(run); wrapped != nil {
-			run = wrapped
-		}
-	}
-	panicked := catchPanic(timeout, func(ctx context.Context) error { return run(ctx, sample) })
-	return Probe{Key: key, Panic: panicked}
+	return probe(client, timeout, wrapSingle, redis.NewClusterSlotsCmd(context.Background(), "cluster", "slots")).Panic
 }
 
 // ProbePipeline probes the hooks for pipelines.
 func ProbePipeline(client redis.UniversalClient, timeout time.Duration) Probe {
-	return probePipelined(client, timeout, SampleKey)
+	return probe(client, timeout, redis.Hook.ProcessPipelineHook, newScript(SampleKey))
 }
 
 // PanicOnKey returns the panic of a hook for a single script with this key.
 func PanicOnKey(client redis.UniversalClient, timeout time.Duration, key string) error {
-	return probeSingle(client, timeout, newScript(key)).Panic
+	return probe(client, timeout, wrapSingle, newScript(key)).Panic
 }
 
 // PanicOnPipelinedKey returns the panic of a hook for a pipeline that has a script with this key.
 func PanicOnPipelinedKey(client redis.UniversalClient, timeout time.Duration, key string) error {
-	return probePipelined(client, timeout, key).Panic
+	return probe(client, timeout, redis.Hook.ProcessPipelineHook, newScript(key)).Panic
 }
 
-func probePipelined(client redis.UniversalClient, timeout time.Duration, sampleKey string) Probe {
-	sample := newScript(sampleKey)
-	var key string
+// wrapFunc puts a hook in front of next. It returns nil if the hook does not take part.
+type wrapFunc func(hook redis.Hook, next redis.ProcessPipelineHook) redis.ProcessPipelineHook
+
+// wrapSingle is the wrapFunc for single commands, which it represents as pipelines of one command.
+func wrapSingle(hook redis.Hook, next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	wrapped := hook.ProcessHook(func(ctx context.Context, cmd redis.Cmder) error { return next(ctx, []redis.Cmder{cmd}) })
+	if wrapped == nil {
+		return nil
+	}
+	return func(ctx context.Context, cmds []redis.Cmder) error { return wrapped(ctx, cmds[0]) }
+}
+
+func probe(client redis.UniversalClient, timeout time.Duration, wrap wrapFunc, sample redis.Cmder) Probe {
+	key := SampleKey
 	run := func(_ context.Context, cmds []redis.Cmder) error {
 		for _, cmd := range cmds {
 			key = keyOfScript(cmd, key)
@@ -76,12 +72,31 @@ func probePipelined(client redis.UniversalClient, timeout time.Duration, sampleK
 		return nil
 	}
 	for _, hook := range slices.Backward(Hooks(client)) {
-		if wrapped := hook.ProcessPipelineHook(run); wrapped != nil {
-			run = wrapped
-		}
+		run = wrapWithoutStopping(wrap, hook, run)
 	}
 	panicked := catchPanic(timeout, func(ctx context.Context) error { return run(ctx, []redis.Cmder{sample}) })
 	return Probe{Key: key, Panic: panicked}
+}
+
+// wrapWithoutStopping calls next even if the hook panics or rejects the command. Otherwise, a tracer or an open circuit
+// breaker would hide the key prefix of another hook.
+func wrapWithoutStopping(wrap wrapFunc, hook redis.Hook, next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	var hasCalledNext atomic.Bool // A hook may call next in another goroutine.
+	wrapped := wrap(hook, func(ctx context.Context, cmds []redis.Cmder) error {
+		hasCalledNext.Store(true)
+		return next(ctx, cmds)
+	})
+	if wrapped == nil {
+		return next
+	}
+	return func(ctx context.Context, cmds []redis.Cmder) error {
+		defer func() {
+			if !hasCalledNext.Load() {
+				_ = next(ctx, cmds)
+			}
+		}()
+		return wrapped(ctx, cmds)
+	}
 }
 
 // newScript returns the sample command. It has a result, because a hook may rely on that after a success.

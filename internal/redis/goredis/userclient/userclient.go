@@ -2,7 +2,7 @@
 // it follows Sentinel, whether it is closed, and which client a wrapper contains.
 //
 // No other package accesses unexported fields of go-redis. If a later version changes such a field, the functions here
-// fall back to a default, and [CheckHookFields] and [CheckClosedField] report the consequences.
+// fall back to a default. [CheckHookFields] reports the only default that is unsafe.
 package userclient
 
 import (
@@ -23,20 +23,8 @@ func CheckHookFields(client redis.UniversalClient) error {
 	if name == "" || (name != autoPipeliner && CanReadHooks(client)) {
 		return nil
 	}
-	return unreadableError(client, "the hooks (a DialHook or key prefix may be skipped, so a lock could have two holders)")
-}
-
-// CheckClosedField returns an error if [ClosedCheck] cannot tell when the client is closed.
-func CheckClosedField(client redis.UniversalClient) error {
-	if findClosedCheck(client) != nil {
-		return nil
-	}
-	return unreadableError(client, "the closed state (closing the client does not stop the Locker)")
-}
-
-func unreadableError(client redis.UniversalClient, what string) error {
-	return fmt.Errorf("failed to inspect a %T from go-redis %s: cannot read %s: upgrade redlock, downgrade go-redis, or use redlock.Open",
-		client, redis.Version(), what)
+	return fmt.Errorf("failed to inspect a %T from go-redis %s: cannot read the hooks (a DialHook or key prefix may be skipped, "+
+		"so a lock could have two holders): upgrade redlock, downgrade go-redis, or use redlock.Open", client, redis.Version())
 }
 
 // fieldOf returns a field of the struct to which value leads, or the zero Value if there is none.
