@@ -29,10 +29,10 @@ func TestSplitNodes(t *testing.T) {
 	} {
 		one := strings.Join(clean, ",")
 		for _, text := range []string{
-			one, one + "\n", one + "\r\n", "\ufeff" + one, one + ",", "," + one, one + " , ", `"` + one + `"`,
+			one, one + "\n", one + "\r\n", "\ufeff" + one, one + ",", one + " , ", `"` + one + `"`,
 			"'" + one + "'\n", "“" + one + "”",
 			"\ufeff\"" + one + "\"\r\n", strings.Join(clean, ", "), strings.Join(clean, ";"), strings.Join(clean, "; ") + ";",
-			strings.Join(clean, " ,\t"), strings.Join(clean, ",,"), strings.Join(clean, "\n"),
+			strings.Join(clean, " ,\t"), strings.Join(clean, "\n,"), strings.Join(clean, ",\n\n"), "\n" + strings.Join(clean, "\n\n"), strings.Join(clean, "\n"),
 			strings.Join(clean, ",\r\n") + "\r\n",
 			strings.Join(clean, " "), `"` + strings.Join(clean, `","`) + `"`, `"` + strings.Join(clean, `", "`) + `"`,
 			"\u200b" + one,
@@ -52,7 +52,7 @@ func TestSplitNodes(t *testing.T) {
 		`["redis://a?db=1\u0026ssl=1",]`:   {"redis://a?db=1&ssl=1"},
 		`["a:1,password=p;'"]`:             {"a:1,password=p;'"},
 		"[::1]:1,password=p]":              {"[::1]:1,password=p]"},
-		`"",`:                              nil,
+		`"",`:                              {""},
 		`redis://:p\,q@a:1,redis://b:2`:    {"redis://:p,q@a:1", "redis://b:2"}, // An escaped comma is accepted too.
 		"redis://a:1,b:2":                  {"redis://a:1", "b:2"},
 		"redis://:p,q@a:1,b:2,redis://c:3": {"redis://:p,q@a:1", "b:2", "redis://c:3"},

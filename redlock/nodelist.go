@@ -15,5 +15,6 @@ import (
 // not treated as a separator inside a password, between the hosts of a Sentinel or cluster URL, or between the options
 // of a connection string.
 //
-// SplitNodes does not validate its input. Open returns an error for an invalid address or an empty list.
+// SplitNodes does not validate its input. Open returns an error for an invalid address, an empty list, or an empty
+// element such as an unset variable leaves between two commas. Blank lines and one trailing comma are ignored.
 func SplitNodes(text string) []string { return address.Split(strings.Clone(text)) }

@@ -138,13 +138,16 @@ var redisURLStart = regexp.MustCompile(`(redis|valkey|unix|tcp)[a-z+-]*://`)
 // commentLine matches a line that begins a comment or a block of Markdown.
 var commentLine = regexp.MustCompile("(?m)^\\s*(#|//\\s|```)")
 
+// lonePort matches a port without a host, alone or at the start of a connection string.
+var lonePort = regexp.MustCompile(`^\s*:\d+\s*(?:,|$)`)
+
 // Parse reads one address. It opens no file and no connection.
 func Parse(text string) (*Address, error) {
 	text = strings.Clone(text) // The Address keeps parts of it, and the application may reuse its memory.
 	takeApart := parseURL
 	switch {
 	case strings.TrimSpace(text) == "":
-		return nil, syntaxError("address is empty")
+		return nil, syntaxError("address is empty (check for an unset variable or an extra comma)")
 	case commentLine.MatchString(text):
 		return nil, errors.New("the node list must not contain comments or code fences: remove those lines")
 	case len(redisURLStart.FindAllString(text, 2)) > 1:

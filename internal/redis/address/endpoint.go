@@ -6,7 +6,6 @@ import (
 	"net"
 	"net/netip"
 	"net/url"
-	"regexp"
 	"strings"
 	"unicode"
 )
@@ -18,15 +17,8 @@ const (
 	azureTLSPort = "6380"
 )
 
-// emptyHostReason explains why an empty host is refused. go-redis takes it for localhost, where each machine would lock
-// on its own server.
-const emptyHostReason = "the host is empty (check for an unset variable, or write localhost if you mean this machine)"
-
-var (
-	errEmptyHost = syntaxError(emptyHostReason)
-	// lonePort matches a port without a host, alone or at the start of a connection string.
-	lonePort = regexp.MustCompile(`^\s*:\d+\s*(?:,|$)`)
-)
+// errEmptyHost refuses what go-redis takes for localhost, where each machine would lock on its own server.
+var errEmptyHost = syntaxError("the host is empty (check for an unset variable, or write localhost if you mean this machine)")
 
 // endpoint is a host and a port. The port is empty if the address leaves it out.
 type endpoint struct{ host, port string }
@@ -40,9 +32,6 @@ func (e endpoint) withDefaultPort(port string) string {
 func parseEndpoints(texts []string) ([]endpoint, error) {
 	var endpoints []endpoint
 	for _, text := range texts {
-		if strings.TrimSpace(text) == "" || lonePort.MatchString(text) {
-			return nil, errEmptyHost // checkHost would report whitespace as a stray character.
-		}
 		if err := checkHost(text); err != nil {
 			return nil, err
 		}

@@ -166,10 +166,33 @@ func TestSplitFindsWhereEachAddressBegins(t *testing.T) {
 		"redis://a b:1,ssl=true":               {"redis://a", "b:1,ssl=true"},
 		"a:1,password=p b:1,password=q":        {"a:1,password=p", "b:1,password=q"},
 		"redis://[::1]":                        {"redis://[::1]"},
-		"redis://a,b,,c":                       {"redis://a", "b", "c"},
+		"redis://a,b,,c":                       {"redis://a", "b", "", "c"},
 		"a:1,password=\nb,password=p":          {"a:1,password=", "b,password=p"},
 		"a:1,password=\nb:1,ssl=true":          {"a:1,password=", "b:1,ssl=true"},
 		"a:1,password=p,ssl=true b:1,ssl=true": {"a:1,password=p,ssl=true", "b:1,ssl=true"},
+	} {
+		if got := Split(list); !slices.Equal(got, addresses) {
+			t.Errorf("%q: %q, want %q", list, got, addresses)
+		}
+	}
+}
+
+// An unset variable must not make the list shorter, because the remaining nodes would have a smaller quorum.
+func TestSplitKeepsEmptyElements(t *testing.T) {
+	for list, addresses := range map[string][]string{
+		",,redis://c":                {"", "", "redis://c"},
+		";redis://b":                 {"", "redis://b"},
+		"redis://a, ,redis://c":      {"redis://a", "", "redis://c"},
+		"redis://a;;redis://c":       {"redis://a", "", "redis://c"},
+		"redis://a,\n,\nredis://c":   {"redis://a", "", "redis://c"},
+		"redis://a,,":                {"redis://a", ""},
+		"['', 'redis://b']":          {"", "redis://b"},
+		"a:1,ssl=true,,c:1,ssl=true": {"a:1,ssl=true", "", "c:1,ssl=true"},
+		`redis://:p\,q@a,,redis://c`: {"redis://:p,q@a", "", "redis://c"},
+
+		"redis://:p,,q@a,redis://b,":       {"redis://:p,,q@a", "redis://b"},
+		"a:1,ssl=true,,db=1,;b:1,ssl=true": {"a:1,ssl=true,,db=1", "b:1,ssl=true"},
+		`a:1,password=p\,ssl=true`:         {`a:1,password=p\,ssl=true`},
 	} {
 		if got := Split(list); !slices.Equal(got, addresses) {
 			t.Errorf("%q: %q, want %q", list, got, addresses)

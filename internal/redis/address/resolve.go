@@ -112,9 +112,6 @@ func (d *draft) resolveEndpoints(a *Address, s *settings) error {
 // resolveSeveralEndpoints joins the hosts of a URL with those of the option addr. kind says in an error what they are.
 func (d *draft) resolveSeveralEndpoints(a *Address, s *settings, kind, port string) error {
 	further, err := parseEndpoints(s.furtherAddrs)
-	if errors.Is(err, errEmptyHost) {
-		return fmt.Errorf("option addr must be the host:port of %s, but %s", kind, emptyHostReason)
-	}
 	if err != nil {
 		return errors.New("option addr must be the host:port of " + kind)
 	}

@@ -31,19 +31,37 @@ var (
 // A separator may also be part of a password. So the list is cut where an address clearly begins. Where that is
 // in doubt the text stays together, and [Parse] refuses it without showing it.
 func Split(list string) []string {
-	var addresses []string
 	if inner, hasBrackets := cutBrackets(list); hasBrackets {
 		if elements, isJSON := splitJSON(inner); isJSON {
 			return elements
 		}
 		list = inner // Python, YAML and Go print lists so, and a shell takes the quotes out of JSON.
 	}
+	var texts []string
 	for _, chunk := range cutAt(list, urlStarts(list)) {
 		for _, text := range cutAt(chunk, connectionStringStarts(chunk)) {
-			addresses = append(addresses, splitAtCommas(text)...)
+			texts = append(texts, splitAtCommas(text)...)
 		}
 	}
-	return addresses
+	var addresses []string
+	rest := ",;" + list // This makes a leading separator count as a repeated one.
+	for _, text := range texts {
+		var gap string
+		gap, rest, _ = strings.Cut(rest, text)
+		addresses = append(addresses, emptyElementsIn(gap)...)
+		if !isConnectionString(text) {
+			text = strings.ReplaceAll(text, `\,`, ",")
+		}
+		addresses = append(addresses, text)
+	}
+	return append(addresses, emptyElementsIn(rest)...)
+}
+
+// emptyElementsIn returns an empty element for each repeated separator between two addresses, for [Parse] to report.
+// It may be a node whose variable was not set.
+func emptyElementsIn(gap string) []string {
+	separators := max(1, strings.Count(gap, ","), strings.Count(gap, ";"))
+	return make([]string, separators-1)
 }
 
 // cutBrackets returns what a list has between square brackets, and false if it is not in brackets.
@@ -153,7 +171,7 @@ func splitAtCommas(text string) (pieces []string) {
 			piece = text[:firstSplittable] + piece
 		}
 		if piece = strings.TrimFunc(piece, isPadding); piece != "" {
-			pieces = append(pieces, strings.ReplaceAll(piece, `\,`, ","))
+			pieces = append(pieces, piece)
 		}
 	}
 	return pieces
