@@ -21,15 +21,17 @@ func TestForceUnlockKeepsStringsThatItDidNotWrite(t *testing.T) {
 	type record struct {
 		value string
 		ttl   time.Duration
-		found string
 	}
 	forEachCase(t, embeddedNodes(3), map[string]record{
-		"a record":                       {"precious", noExpiry, "without an expiry"},
-		"a session":                      {"precious", time.Hour, "with an expiry"},
-		"an empty string":                {"", noExpiry, "without an expiry"},
-		"a text with a value's length":   {"precious precious precious precious 38", time.Hour, "with an expiry"},
-		"a record that resembles a lock": {lockShapedValue, noExpiry, "without an expiry"},
-		"a marker without an expiry":     {protocol.ReadersMarker, noExpiry, "without an expiry"},
+		"a record":                       {"precious", noExpiry},
+		"a session":                      {"precious", time.Hour},
+		"an empty string":                {"", noExpiry},
+		"a text with a value's length":   {"precious precious precious precious 38", time.Hour},
+		"a record that resembles a lock": {lockShapedValue, noExpiry},
+		"a tagged UUID":                  {"u_3f2504e0-4f89-11d3-9a0c-0305e82c3301", time.Hour},
+		"a tagged UUID with data":        {"c_3F2504E0-4F89-11D3-9A0C-0305E82C3301:precious", time.Hour},
+		"a tagged hash":                  {"order_3f2504e04f8911d39a0c0305e82c3301", time.Hour},
+		"a marker without an expiry":     {protocol.ReadersMarker, noExpiry},
 	}, func(c *client, r record) {
 		for _, s := range c.servers[:2] {
 			s.put("x", r.value, r.ttl)
@@ -38,7 +40,7 @@ func TestForceUnlockKeepsStringsThatItDidNotWrite(t *testing.T) {
 		c.assertEqual("records", c.countServersWithKey("x"), 2)
 		c.assertErrorIs(err, redlock.ErrHeld)
 		text := err.Error()
-		c.assertTrue(strings.Contains(text, `(lock "x"): 2 of 3 nodes store a string `+r.found), "%s", text)
+		c.assertTrue(strings.Contains(text, `did not write (lock "x"): found on 2 of 3 nodes`), "%s", text)
 		c.assertTrue(strings.Contains(text, "Release") && !strings.Contains(text, "precious"), "%s", text)
 	})
 }
@@ -64,12 +66,31 @@ func TestForceUnlockFreesALockDespiteARecordOnAMinority(t *testing.T) {
 		c.mustAcquire(acquire)
 		c.assertNoError(c.ForceUnlock(background, "x"))
 		c.assertNoOwnKeys()
-		c.assertNoError(c.ForceUnlock(background, "x"))
 		c.assertEqual("records", c.nodesWithValue(foreignValue), "[0]")
 
+		// A record without a lock suggests that the key prefix is missing, and that the real lock is still held.
+		c.assertErrorIs(c.ForceUnlock(background, "x"), redlock.ErrHeld)
+
 		// The only node that answers without a record is no majority.
+		c.servers[node2].put("x", lockShapedValue, time.Hour)
 		c.applyToServers((*redlocktest.Node).Kill, node1)
 		c.assertErrorIs(c.ForceUnlock(background, "x"), redlock.ErrHeld)
+	})
+}
+
+// A permit in any slot shows that the name is right.
+func TestSemaphoreForceUnlockToleratesARecordOnAMinority(t *testing.T) {
+	modelNodes(3).run(t, func(c *client) {
+		semaphore := c.Semaphore("x", 2)
+		slots, err := semaphore.Inspect(background)
+		c.assertNoError(err)
+		c.servers[node0].put(slots[0].Name, foreignValue, time.Hour)
+		c.assertErrorIs(semaphore.ForceUnlock(background), redlock.ErrHeld)
+
+		for _, s := range c.servers {
+			s.put(slots[1].Name, lockShapedValue, time.Hour)
+		}
+		c.assertNoError(semaphore.ForceUnlock(background))
 	})
 }
 

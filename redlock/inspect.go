@@ -74,11 +74,12 @@ func (l *Locker) Inspect(ctx context.Context, name string) (State, error) {
 //
 // ForceUnlock deletes only locks of this library, which it recognizes by their expiry and the format of their value. It
 // leaves application data and other libraries' locks in place. If they keep the lock from being free on a majority of
-// the nodes, it returns [ErrHeld] for a string, or [ErrWrongType] for a key of another type. To remove another library's
-// lock, pass the value that [Locker.Inspect] reports to [Locker.Release].
+// the nodes, it returns [ErrHeld] for a string, or [ErrWrongType] for a key of another type. It also returns ErrHeld if
+// it finds such a string on any node and no lock, which suggests a missing key prefix. To remove another library's lock,
+// pass the value that [Locker.Inspect] reports to [Locker.Release].
 //
-// An expiring string of exactly 38 base64url characters, optionally followed by a colon and any text, cannot be
-// distinguished from a lock. Use [WithKeyPrefix] to keep locks apart from such data.
+// An expiring string of exactly 38 base64url characters, optionally followed by a colon and any text, is taken for a
+// lock unless those characters include a UUID. Use [WithKeyPrefix] to keep locks apart from such data.
 //
 // If some nodes that store the lock are unreachable, the previous holder may retain the lock, unless another client has
 // acquired it by the next renewal. Unreachable nodes also keep the key until it expires or the previous holder releases

@@ -63,12 +63,18 @@ func LooksLikeReaderValue(text string) bool {
 }
 
 // valueFormat matches the start of the values that every release has stored for a holder: the Locker's ID, the mark
-// of a reader, and the random text. The script scan.lua recognizes locks by the same pattern.
+// of a reader, and the random text. The script scan.lua selects candidates by the same pattern.
 var valueFormat = regexp.MustCompile(`^[\w-]{11}~?[\w-]{27}(:|$)`)
+
+// taggedID matches a UUID or a 128-bit hash with a short tag, as in "u_<uuid>" or "order_<md5>", before any colon. Such
+// application data can also match valueFormat, whereas fewer than one in 10^15 random values match taggedID.
+var taggedID = regexp.MustCompile(`^[^:]*([[:xdigit:]]{8}(-[[:xdigit:]]{4}){3}-[[:xdigit:]]{12}|[_-][[:xdigit:]]{32})`)
 
 // HasValueFormat reports whether a key's content has the format of a holder's value. It checks the alphabet as well as
 // the length, because any other content may be application data, which must not be shown.
-func HasValueFormat(content string) bool { return valueFormat.MatchString(content) }
+func HasValueFormat(content string) bool {
+	return valueFormat.MatchString(content) && !taggedID.MatchString(content)
+}
 
 // IsOwnContent reports whether this library has written the content of a key, whose remaining lifetime is left. Every
 // lock has an expiry, so a key without one is application data even if it resembles a lock.

@@ -40,11 +40,14 @@ func TestMetaIsReadOnlyFromValuesOfThisLibrary(t *testing.T) {
 	const (
 		id     = "Zm9v-mFy_z0"
 		random = "q83vEjRWeJCrze8SNFZ4kKvN7xI"
+		uuid   = "3f2504e0-4f89-11d3-9a0c-0305e82c3301"
 		writer = id + random + ":web-1:80"
 	)
 	for value, want := range map[string]string{
 		writer:                               "web-1:80",
 		id + "~" + random + ":web-1":         "web-1",
+		id + random + ":" + uuid:             uuid,
+		"c_" + uuid + ":data":                "",
 		id + random + ":two\nlines":          "two\nlines",
 		claim.DowngradedValue(writer):        "web-1:80",
 		claim.PlaceholderValue(writer):       "web-1:80, ended",

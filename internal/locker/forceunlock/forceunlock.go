@@ -39,7 +39,7 @@ func New(group *broadcast.Group, names ...string) *Operation {
 func (o *Operation) Run(ctx context.Context) error {
 	readErr := o.ReadHolders(ctx)
 	deleteErr := o.DeleteHolders(ctx)
-	return cmp.Or(readErr, deleteErr, o.BlockedError())
+	return cmp.Or(readErr, deleteErr, o.WrongKeyError(), o.BlockedError())
 }
 
 // ReadHolders records the current holders, and returns the first error. Calling it again retries only the locks that
@@ -55,17 +55,6 @@ func (o *Operation) Holders(position int) []string {
 		return nil
 	}
 	return slices.Sorted(maps.Keys(first.nodesByValue))
-}
-
-// BlockedError returns an ErrHeld if ReadHolders has found a lock that DeleteHolders cannot free, because too many nodes
-// store a value that this library did not write.
-func (o *Operation) BlockedError() error {
-	for _, t := range o.targets {
-		if t.blockedErr != nil {
-			return t.blockedErr
-		}
-	}
-	return nil
 }
 
 // DeleteHolders deletes the holders that ReadHolders has recorded, and returns the first error.

@@ -4,46 +4,53 @@ import (
 	"slices"
 
 	"github.com/quorumlock/redlock/internal/locker/broadcast"
-	"github.com/quorumlock/redlock/internal/locker/claim"
 	"github.com/quorumlock/redlock/internal/locker/errs"
-	"github.com/quorumlock/redlock/node"
-	"github.com/quorumlock/redlock/quorum"
 )
 
-// foreignValueAdvice addresses both an application and the user of the command.
-const foreignValueAdvice = "if it is application data, check the lock name and WithKeyPrefix (--prefix); " +
-	"if it is another library's lock, read its value with Inspect (redlock inspect --values) " +
-	"and pass it to Release (redlock unlock --value)"
+// foreignValueError matches ErrHeld, but has its own text, because application data is not held by anyone.
+type foreignValueError struct{}
 
-// checkForeignValues returns an ErrHeld if the nodes that have answered without a foreign value are not a majority.
-// The error must not quote the value, which may be application data.
-func (t *target) checkForeignValues(tally broadcast.Tally) error {
-	foreign := broadcast.Count(tally.Replies, hasForeignValue)
-	answered := len(tally.Votes) - tally.Count(quorum.Unknown)
-	if answered-foreign >= t.group.Majority() {
+func (foreignValueError) Error() string {
+	return "redlock: cannot delete a value that this library did not write"
+}
+
+func (foreignValueError) Unwrap() error { return errs.ErrHeld }
+
+// explainForeignValues addresses both an application and the user of the command. It must not quote a value, which may
+// be application data.
+func explainForeignValues(name string, foreignNodes int, tally broadcast.Tally) error {
+	err := tally.Explain(foreignValueError{},
+		"found on %d of %d nodes; check the key prefix (--prefix), or pass another library's value to Release (--value)",
+		foreignNodes, len(tally.Votes))
+	return errs.Named(err, errs.Lock, name)
+}
+
+// ForeignValueError returns an ErrHeld if ReadHolders has found a value that this library did not write.
+func (o *Operation) ForeignValueError() error {
+	for _, t := range o.targets {
+		if t.foreignErr != nil {
+			return t.foreignErr
+		}
+	}
+	return nil
+}
+
+// WrongKeyError is ForeignValueError if ReadHolders has found no value of this library. The caller has then probably
+// omitted the key prefix, and success would hide that the real lock is still held.
+func (o *Operation) WrongKeyError() error {
+	hasOwnValue := func(t *target) bool { return t.firstReading != nil && len(t.firstReading.nodesByValue) > 0 }
+	if slices.ContainsFunc(o.targets, hasOwnValue) {
 		return nil
 	}
-	err := tally.Explain(errs.ErrHeld,
-		"%d of %d nodes store a string %s that this library did not write and does not delete: %s",
-		foreign, len(tally.Votes), describeExpiry(tally.Replies), foreignValueAdvice)
-	return errs.Named(err, errs.Lock, t.name)
+	return o.ForeignValueError()
 }
 
-// hasForeignValue reports whether a node has a value that this library did not write. A barrier counts if it lists
-// one, because that value keeps the key after the others are deleted.
-func hasForeignValue(reply *node.Reply) bool {
-	if reply.Vote != quorum.Granted {
-		return false
+// BlockedError returns an ErrHeld if foreign values keep DeleteHolders from freeing a lock on a majority of the nodes.
+func (o *Operation) BlockedError() error {
+	for _, t := range o.targets {
+		if t.isBlocked {
+			return t.foreignErr
+		}
 	}
-	isForeign := func(value string) bool { return !claim.HasValueFormat(value) }
-	return !claim.IsOwnContent(reply.Holder, reply.Left) || slices.ContainsFunc(reply.Readers, isForeign)
-}
-
-// describeExpiry tells the user whether waiting will help.
-func describeExpiry(replies []node.Reply) string {
-	neverExpires := func(reply node.Reply) bool { return reply.Vote == quorum.Granted && reply.Left < 0 }
-	if slices.ContainsFunc(replies, neverExpires) {
-		return "without an expiry"
-	}
-	return "with an expiry"
+	return nil
 }

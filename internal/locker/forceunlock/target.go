@@ -23,8 +23,10 @@ type target struct {
 
 	// firstReading is nil until a quorum has reported the lock's holders.
 	firstReading *reading
-	// blockedErr is set if the first reading has found that foreign values keep the lock from being acquired.
-	blockedErr error
+	// foreignErr is set if the first reading has found a foreign value.
+	foreignErr error
+	// isBlocked is true if the nodes that answered the first reading without a foreign value are not a majority.
+	isBlocked bool
 	// deleted is true once any node has confirmed a deletion.
 	deleted bool
 }
@@ -35,20 +37,24 @@ type reading struct {
 	finishedAt   time.Time
 	votes        []quorum.Vote
 	nodesByValue map[string][]int
+	// foreignNodes is the number of nodes that had a foreign value.
+	foreignNodes int
 }
 
 func newReading(tally broadcast.Tally) *reading {
 	r := &reading{finishedAt: time.Now(), votes: tally.Votes, nodesByValue: make(map[string][]int)}
 	for i, reply := range tally.Replies {
-		if reply.Vote != quorum.Granted || !claim.IsOwnContent(reply.Holder, reply.Left) {
+		if reply.Vote != quorum.Granted {
 			continue
 		}
-		r.nodesByValue[reply.Holder] = append(r.nodesByValue[reply.Holder], i)
-		for _, reader := range reply.Readers {
-			// A barrier also lists the foreign value that it has displaced.
-			if claim.HasValueFormat(reader) {
-				r.nodesByValue[reader] = append(r.nodesByValue[reader], i)
-			}
+		// A barrier lists the foreign value that it has displaced among its readers.
+		values := append([]string{reply.Holder}, reply.Readers...)
+		isForeign := func(value string) bool { return !claim.IsOwnContent(value, reply.Left) }
+		if slices.ContainsFunc(values, isForeign) {
+			r.foreignNodes++
+		}
+		for _, value := range slices.DeleteFunc(values, isForeign) {
+			r.nodesByValue[value] = append(r.nodesByValue[value], i)
 		}
 	}
 	return r
@@ -102,7 +108,11 @@ func (t *target) readHolders(ctx context.Context) error {
 		return err
 	}
 	t.firstReading = newReading(tally)
-	t.blockedErr = t.checkForeignValues(tally)
+	if foreign := t.firstReading.foreignNodes; foreign > 0 {
+		answered := len(tally.Votes) - tally.Count(quorum.Unknown)
+		t.isBlocked = answered-foreign < t.group.Majority()
+		t.foreignErr = explainForeignValues(t.name, foreign, tally)
+	}
 	return nil
 }
 

@@ -26,8 +26,6 @@ type Semaphore struct {
 	Failures Failures `json:"-"`
 	// HasForeignValue is true if any node has a value in a slot that this library did not write.
 	HasForeignValue bool `json:"-"`
-	// HasOwnValue is true if any node has a value in a slot that this library wrote.
-	HasOwnValue bool `json:"-"`
 }
 
 // Slot reports who holds one permit. Its fields have the same meaning as in [Lock].
@@ -77,7 +75,6 @@ func (in Inspector) inspectSemaphore(name string, permits int) (*Semaphore, erro
 			semaphore.Held++
 		}
 		semaphore.HasForeignValue = semaphore.HasForeignValue || lock.HasForeignValue
-		semaphore.HasOwnValue = semaphore.HasOwnValue || lock.HasOwnValue
 		// A single slot may fail on its own, for example if its key has another type.
 		if len(lock.Failures) > len(semaphore.Failures) {
 			semaphore.setFailures(lock)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
@@ -16,11 +17,17 @@ import (
 // prefix selects a key that does not store the value.
 func (c *Command) releaseByValue(streams cli.Streams, inspector lockview.Inspector) int {
 	// With an incomplete list of nodes, the command would report success although other nodes keep the lock.
-	_, inspectErr := inspector.InspectLock(c.Name)
+	before, inspectErr := inspector.InspectLock(c.Name)
 	if err := cmp.Or(c.VerifyRead(inspectErr, c.FleetOf(c.Name)), inspectErr); err != nil {
 		return lockview.Fail(streams, err)
 	}
 	err := inspector.Lockers.For(c.Name).Release(context.Background(), c.Name, *c.Value)
+	storesValue := func(n redlock.NodeState) bool { return n.Value == *c.Value }
+	if errors.Is(err, redlock.ErrLost) && slices.ContainsFunc(before.State.Nodes, storesValue) {
+		// Release also deletes a value that is on too few nodes to be a lock.
+		fmt.Fprintf(streams.Stdout, "%s: deleted from a minority of the nodes%s\n", display.Printable(c.Name), inspectAgainAdvice)
+		return cli.ExitOK
+	}
 	if errors.Is(err, redlock.ErrLost) {
 		return streams.Failf(cli.ExitFailure, "redlock: %s is not held with this value%s", c.Name, inspectAgainAdvice)
 	}

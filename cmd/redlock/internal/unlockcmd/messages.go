@@ -32,20 +32,6 @@ func describeIfFree(state cli.Report) (text string, free bool) {
 	return fmt.Sprintf("0 of %s held", display.Plural(semaphore.Permits, "permit")), semaphore.MajorityAnswered && !inUse
 }
 
-func hasOwnValue(state cli.Report) bool {
-	if lock, isLock := state.(*lockview.Lock); isLock {
-		return lock.HasOwnValue
-	}
-	return state.(*lockview.Semaphore).HasOwnValue
-}
-
-func hasForeignValue(state cli.Report) bool {
-	if lock, isLock := state.(*lockview.Lock); isLock {
-		return lock.HasForeignValue
-	}
-	return state.(*lockview.Semaphore).HasForeignValue
-}
-
 // describeDeletion compares the inspections before and after ForceUnlock. It says whether the deletion
 // has lasted, and for how long mutual exclusion is not guaranteed.
 func describeDeletion(operation *forceunlock.Operation, before, after cli.Report) string {

@@ -79,12 +79,11 @@ func (c *Command) Run(streams cli.Streams) int {
 			"redlock: %s is a semaphore with %s held: use --permits N to delete all of its permits",
 			c.Name, display.Plural(lock.PermitsHeld, "permit"))
 	}
-	blockedErr := operation.BlockedError()
-	if blockedErr != nil && !hasOwnValue(before) {
-		return streams.Failf(cli.ExitFailure, "%v", blockedErr)
+	if err := operation.WrongKeyError(); err != nil {
+		return streams.Failf(cli.ExitFailure, "%v", err)
 	}
 	if text, free := describeIfFree(before); free {
-		c.printResult(streams, before, text+"; nothing to delete")
+		c.printResult(streams, operation, text+"; nothing to delete")
 		lockview.NoteIfPattern(display.NewPage(streams.Stdout), c.Name)
 		return cli.ExitOK
 	}
@@ -96,17 +95,17 @@ func (c *Command) Run(streams cli.Streams) int {
 		return lockview.Fail(streams, err)
 	}
 	after, _ := inspector.Inspect(c.Name, c.Permits)
-	c.printResult(streams, before, describeDeletion(operation, before, after))
-	if blockedErr != nil {
-		return streams.Failf(cli.ExitFailure, "%v", blockedErr)
+	c.printResult(streams, operation, describeDeletion(operation, before, after))
+	if err := operation.BlockedError(); err != nil {
+		return streams.Failf(cli.ExitFailure, "%v", err)
 	}
 	return cli.ExitOK
 }
 
 // printResult prints the outcome, and mentions any foreign value, because it suggests that --prefix is missing.
-func (c *Command) printResult(streams cli.Streams, before cli.Report, outcome string) {
+func (c *Command) printResult(streams cli.Streams, operation *forceunlock.Operation, outcome string) {
 	fmt.Fprintf(streams.Stdout, "%s: %s\n", display.Printable(c.Name), outcome)
-	if hasForeignValue(before) {
+	if operation.ForeignValueError() != nil {
 		display.NewPage(streams.Stdout).Note(foreignValueNote)
 	}
 }
