@@ -104,9 +104,9 @@ func (r *clientReview) probe(client redis.UniversalClient) (single, pipelined us
 	if r.settings.SkipsHooks {
 		return single, userclient.Probe{Key: userclient.SampleKey}
 	}
-	pipelined = userclient.ProbePipeline(client, r.settings.NodeTimeout)
+	pipelined = userclient.ProbePipeline(client, r.settings.NodeTimeout, userclient.SampleKey)
 	if pipelined.Panic != nil {
-		pipelined.Panic = userclient.PanicOnPipelinedKey(client, r.settings.NodeTimeout, r.sampleKeyInNamespace())
+		pipelined.Panic = userclient.ProbePipeline(client, r.settings.NodeTimeout, r.sampleKeyInNamespace()).Panic
 	}
 	return single, pipelined
 }
@@ -120,9 +120,9 @@ func (r *clientReview) sampleKeyInNamespace() string {
 // probeCommand warns if a hook panics. That is no reason to refuse the client: the hook may only trace requests, and no
 // Locker can apply it, so all Lockers use the same keys.
 func (r *clientReview) probeCommand(client redis.UniversalClient) userclient.Probe {
-	single := userclient.ProbeCommand(client, r.settings.NodeTimeout)
+	single := userclient.ProbeCommand(client, r.settings.NodeTimeout, userclient.SampleKey)
 	if single.Panic != nil {
-		single.Panic = userclient.PanicOnKey(client, r.settings.NodeTimeout, r.sampleKeyInNamespace())
+		single.Panic = userclient.ProbeCommand(client, r.settings.NodeTimeout, r.sampleKeyInNamespace()).Panic
 	}
 	if single.Panic != nil && !r.settings.SkipsHooks {
 		r.warn(fmt.Errorf("%w: the Locker does not apply that hook to its keys, so if the hook adds a key prefix, "+

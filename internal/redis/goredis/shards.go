@@ -35,7 +35,7 @@ func (b *borrowedClient) NewShardMap() driver.ShardMap {
 type keyAffixes struct{ prefix, suffix string }
 
 func keyAffixesOf(client redis.UniversalClient, timeout time.Duration) keyAffixes {
-	prefix, suffix, _ := strings.Cut(userclient.ProbePipeline(client, timeout).Key, userclient.SampleKey)
+	prefix, suffix, _ := strings.Cut(userclient.ProbePipeline(client, timeout, userclient.SampleKey).Key, userclient.SampleKey)
 	return keyAffixes{prefix: prefix, suffix: suffix}
 }
 

@@ -15,15 +15,15 @@ const SampleKey = "sample-key"
 
 // Probe is the result of passing a sample command through a client's hooks. No server receives the command.
 type Probe struct {
-	// Key is what the hooks have made of SampleKey.
+	// Key is what the hooks have made of the command's key.
 	Key string
 	// Panic is non-nil if a hook has panicked.
 	Panic error
 }
 
-// ProbeCommand probes the hooks for single commands.
-func ProbeCommand(client redis.UniversalClient, timeout time.Duration) Probe {
-	return probe(client, timeout, wrapSingle, newScript(SampleKey))
+// ProbeCommand probes the hooks with a single script for this key.
+func ProbeCommand(client redis.UniversalClient, timeout time.Duration, key string) Probe {
+	return probe(client, timeout, wrapSingle, newScript(key))
 }
 
 // PanicOnSetup returns the panic of a hook for HELLO, with which go-redis sets up each connection.
@@ -36,19 +36,9 @@ func PanicOnDiscovery(client redis.UniversalClient, timeout time.Duration) error
 	return probe(client, timeout, wrapSingle, redis.NewClusterSlotsCmd(context.Background(), "cluster", "slots")).Panic
 }
 
-// ProbePipeline probes the hooks for pipelines.
-func ProbePipeline(client redis.UniversalClient, timeout time.Duration) Probe {
-	return probe(client, timeout, redis.Hook.ProcessPipelineHook, newScript(SampleKey))
-}
-
-// PanicOnKey returns the panic of a hook for a single script with this key.
-func PanicOnKey(client redis.UniversalClient, timeout time.Duration, key string) error {
-	return probe(client, timeout, wrapSingle, newScript(key)).Panic
-}
-
-// PanicOnPipelinedKey returns the panic of a hook for a pipeline that has a script with this key.
-func PanicOnPipelinedKey(client redis.UniversalClient, timeout time.Duration, key string) error {
-	return probe(client, timeout, redis.Hook.ProcessPipelineHook, newScript(key)).Panic
+// ProbePipeline probes the hooks with a pipeline that has a script for this key.
+func ProbePipeline(client redis.UniversalClient, timeout time.Duration, key string) Probe {
+	return probe(client, timeout, redis.Hook.ProcessPipelineHook, newScript(key))
 }
 
 // wrapFunc puts a hook in front of next. It returns nil if the hook does not take part.
@@ -64,7 +54,7 @@ func wrapSingle(hook redis.Hook, next redis.ProcessPipelineHook) redis.ProcessPi
 }
 
 func probe(client redis.UniversalClient, timeout time.Duration, wrap wrapFunc, sample redis.Cmder) Probe {
-	key := SampleKey
+	key := keyOfScript(sample, "")
 	run := func(_ context.Context, cmds []redis.Cmder) error {
 		for _, cmd := range cmds {
 			key = keyOfScript(cmd, key)
