@@ -315,8 +315,6 @@ func TestFallbackRecipeTellsAnotherKeyTypeFromAnOutage(t *testing.T) {
 
 	fleet.Node(0).Kill()
 	assertStatus("one key of another type, and one node down", http.StatusServiceUnavailable)
-	// A key on a minority does not exclude the lock, so the call is worth repeating when the node is back.
-	require.ErrorIs(t, errOf(locker.TryLock(background, key)), redlock.ErrNoQuorum)
 	fleet.Node(1).Kill()
 	assertStatus("two nodes down", http.StatusOK)
 }

@@ -26,9 +26,8 @@ var (
 	// ErrNoQuorum, or ErrHeld if the call had previously found the lock held.
 	ErrOverloaded = errs.ErrOverloaded
 	// ErrWrongType indicates that a node replied with WRONGTYPE, usually because the lock's key is not a string. The
-	// key may be application data, or a lock held by another library, such as Redisson or Symfony. If such keys alone
-	// prevent a quorum, acquiring the lock fails immediately, and the error does not match ErrNoQuorum. While other
-	// nodes are down or quarantined, it may match both errors, or only ErrNoQuorum.
+	// key may be application data, or a lock held by another library, such as Redisson or Symfony. The error of an
+	// acquisition then does not match ErrNoQuorum. If a majority of the nodes are down, such a key may go unnoticed.
 	ErrWrongType = errs.ErrWrongType
 	// ErrLost indicates that a previously held lock is no longer valid, because it expired or too few nodes still store
 	// its value. Another client may now hold the lock.

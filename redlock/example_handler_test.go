@@ -19,7 +19,7 @@ func oneAtATime(locker *redlock.Locker, next http.HandlerFunc) http.HandlerFunc 
 		switch {
 		case err == nil:
 			defer lock.Unlock(r.Context())
-		case errors.Is(err, redlock.ErrNoQuorum) && !errors.Is(err, redlock.ErrWrongType) && r.Context().Err() == nil:
+		case errors.Is(err, redlock.ErrNoQuorum) && r.Context().Err() == nil:
 			log.Print("continuing without the lock: ", err)
 		default:
 			http.Error(w, "try again", http.StatusServiceUnavailable)

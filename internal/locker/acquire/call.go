@@ -142,7 +142,7 @@ func (c *call) emitEndAndConvertError(err error) error {
 	} else if err == errs.ErrWaitOver {
 		err = cmp.Or(c.lastFailure, errNeverAttempted)
 	}
-	err = errs.OrGaveUp(c.ctx, err, c.lastFailure)
+	err = errs.OrGaveUp(c.ctx, errs.PreferWrongType(err), errs.PreferWrongType(c.lastFailure))
 	c.emitEnd(err)
 	return err
 }

@@ -107,10 +107,6 @@ func (c *call) runAttempt(attempt func() error) (*claim.Refusal, error) {
 		return &claim.Refusal{Err: err, FreeIn: settings.Forever}, nil // The next attempt waits for admission.
 	}
 	refusal := claim.AsRefusal(err)
-	if refusal != nil && refusal.Tally.BlockedByWrongType() {
-		// This must not match ErrNoQuorum, after which an application may continue without the lock.
-		return nil, errs.Detail(errs.ErrWrongType, refusal.Tally.NodeErrors()...)
-	}
 	if refusal == nil || refusal.Permanent {
 		return nil, err
 	}

@@ -80,12 +80,6 @@ func (t Tally) FailedPermanently() bool {
 	return !IsMajority(t.Replies, func(r *node.Reply) bool { return !r.Permanent })
 }
 
-// BlockedByWrongType reports whether so many nodes store a key of another type that the others are no majority.
-func (t Tally) BlockedByWrongType() bool {
-	blocked := Count(t.Replies, func(r *node.Reply) bool { return nodeerror.IsWrongType(r.Err) })
-	return blocked > 0 && len(t.Replies)-blocked < quorum.Majority(len(t.Replies))
-}
-
 // TooFewVoted reports whether so many nodes have failed to vote that the others are no majority.
 func (t Tally) TooFewVoted() bool {
 	return len(t.Votes)-t.Count(quorum.Unknown) < quorum.Majority(len(t.Votes))

@@ -90,6 +90,16 @@ func OrGaveUp(ctx context.Context, err, lastResult error) error {
 	return err
 }
 
+// PreferWrongType replaces ErrNoQuorum with ErrWrongType if err matches both. After ErrNoQuorum, an application may
+// continue without the lock, although another library may hold it.
+func PreferWrongType(err error) error {
+	detailed, ok := err.(*detailedError)
+	if ok && detailed.sentinel == ErrNoQuorum && errors.Is(err, ErrWrongType) {
+		return Detail(ErrWrongType, detailed.reasons...)
+	}
+	return err
+}
+
 // TextWithoutPrefix returns the text of err without a leading "redlock: ", for use inside another
 // error's text that has this prefix already.
 func TextWithoutPrefix(err error) string {
