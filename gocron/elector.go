@@ -108,7 +108,8 @@ func (e *Elector) campaign(ctx context.Context) outcome {
 	switch {
 	case result.err == nil:
 		// Resign unlocks only the latest term, and Close would wait for an earlier one that was lost.
-		_ = e.term.Swap(result.lock).Unlock(ctx)
+		previous := e.term.Swap(result.lock)
+		_ = previous.Unlock(ctx) // Before the first term, the nil Lock only returns an error.
 	case ctx.Err() == nil: // Other jobs must not reuse a failure caused by this job's context.
 		e.failure = result
 		e.failedAttempt = number

@@ -141,10 +141,7 @@ func (lock *Lock) forEachLock(f func(*held.Handle) error) error {
 		all.Go(func() { results[i] = f(member) })
 	}
 	all.Wait()
-	if err := lock.Err(); err != nil && err != redlock.ErrClosed {
-		return err
-	}
-	return lock.joinErrors(results)
+	return cmp.Or(lock.Err(), lock.joinErrors(results))
 }
 
 // joinErrors joins the members' errors, prefixing each with its lock name.

@@ -68,7 +68,7 @@ func (s *heldSet) makePublicLocks() {
 // the first call has an effect. If cause is ErrLost, all members are marked as lost. Otherwise the other members stay
 // held until Unlock.
 func (t *lifetime) end(endedBy *held.Lock, cause error) {
-	if cause == redlock.ErrClosed && !endedBy.HasEnded() {
+	if cause == redlock.ErrClosed {
 		t.cancel(cause) // Close has only interrupted the member, which can still be lost or released.
 		return
 	}

@@ -80,7 +80,7 @@ func TestErrDetectsReleasedMemberBeforeNotification(t *testing.T) {
 		}
 		_ = locker.Close()
 		err = lock.Err()
-		if cause := context.Cause(lock.Context()); !errors.Is(err, redlock.ErrClosed) || cause != redlock.ErrClosed {
+		if cause := context.Cause(lock.Context()); !errors.Is(err, redlock.ErrClosed) || !errors.Is(cause, redlock.ErrClosed) {
 			t.Errorf("Err is %v, and the cause %v", err, cause)
 		}
 	})

@@ -51,7 +51,7 @@ func (lock *Lock) Context() context.Context {
 // Err returns nil while the lock is held, and [ErrLost] or [ErrReleased] afterwards. It checks the local clock and
 // performs no I/O. Call it before each operation that requires the lock.
 //
-// Err returns [ErrClosed] as soon as the Locker begins to close, and so do Downgrade and Detach. The holder
+// Err returns [ErrClosed] as soon as the Locker begins to close, and so do Extend, Downgrade and Detach. The holder
 // should then stop and call Unlock. Afterwards, the error matches both ErrReleased and ErrClosed.
 func (lock *Lock) Err() error {
 	return lock.handle().Err()
@@ -105,9 +105,9 @@ func (lock *Lock) Until() time.Time {
 //
 //   - [ErrLost] if the lock has expired or too few nodes still store it. A lost lock cannot be recovered.
 //   - [ErrReleased] if the lock has already been released.
-//   - [ErrClosed] if [Locker.Close] has stopped waiting for Unlock.
 //
-// After any other error, the lock remains held at least until its previous deadline.
+// After any other error, the lock remains held at least until its previous deadline. While [Locker.Close] waits for
+// Unlock, Extend still extends the lock, but returns [ErrClosed].
 //
 // Quarantined nodes do not confirm extensions longer than [Locker.MaxTTL], so use a context whose timeout is longer
 // than a quarantine. While Extend waits for these nodes, it keeps the lock alive with shorter extensions, which also

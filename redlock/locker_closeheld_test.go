@@ -84,7 +84,7 @@ func TestCloseLeavesALockThatIsNotUnlocked(t *testing.T) {
 			c.assertElapsed(unlockWait)
 
 			c.assertErrorIs(lock.Unlock(background), redlock.ErrClosed)
-			c.assertEndedWith(lock, redlock.ErrClosed)
+			c.assertErrorIs(lock.Err(), redlock.ErrClosed)
 			c.assertErrorIs(c.lastEvent(redlock.LockDetached).Err, redlock.ErrClosed)
 			c.assertEqual("releases", c.events(redlock.ReleaseEnded), "[]")
 			successor.waitForLock()
@@ -125,6 +125,18 @@ func TestCloseKeepsTheMinHoldOfALockThatIsNotUnlocked(t *testing.T) {
 		c.requireUnreleased(c.Close(), "x")
 		c.assertEqual("nodes with the value", len(c.nodesWithValue(lock.Value())), 3)
 	})
+	embeddedNodes(3).subtest(t, "with a renewal during the wait", func(c *client) {
+		c.mustTryLockAndSleep(redlock.MinHold(3 * sec))
+		time.Sleep(2 * sec)
+		c.assertNoError(c.Close())
+	})
+	embeddedNodes(3).subtest(t, "given up by the interrupted holder of a long lock", func(f *client) {
+		c := f.newDirectClient()
+		lock := c.mustTryLockAndSleep(redlock.TTL(30*sec), redlock.MinHold(time.Hour))
+		runAfter(sec, func() { lock.SetMinHold(0) })
+		c.requireUnreleased(c.Close(), "x")
+		c.assertTrue(c.keyExpiry(node0) <= 30*sec, "the key expires at %v", c.keyExpiry(node0))
+	})
 	embeddedNodes(3).subtest(t, "over before Close", func(c *client) {
 		c.mustTryLockAndSleep(redlock.MinHold(sec))
 		time.Sleep(sec)
@@ -138,8 +150,10 @@ func TestCallsWhileCloseWaits(t *testing.T) {
 		lock := c.mustTryLockAndSleep(redlock.MinHold(time.Hour))
 		closed := c.startClose()
 		time.Sleep(sec)
-		c.assertNoError(lock.Extend(background))
-		c.assertNoError(errOf(c.Extend(background, "x", lock.Value(), sec)))
+		previousUntil := lock.Until()
+		c.assertErrorIs(lock.Extend(background), redlock.ErrClosed)
+		c.assertTrue(lock.Until().After(previousUntil), "the lock was not extended")
+		c.assertErrorIs(errOf(c.Extend(background, "x", lock.Value(), sec)), redlock.ErrClosed)
 		c.assertErrorIs(lock.Downgrade(background), redlock.ErrClosed)
 		c.assertErrorIs(errOf(lock.Detach()), redlock.ErrClosed)
 		lock.SetMinHold(0)
@@ -180,6 +194,17 @@ func TestCloseKeepsTheKeysOfALostLock(t *testing.T) {
 	})
 }
 
+// Resume has replaced the keys of the first Lock, so nothing is left to unlock.
+func TestCloseDoesNotWaitForALockThatWasResumed(t *testing.T) {
+	modelNodes(3).run(t, func(c *client) {
+		first := c.mustTryLockAndSleep(redlock.Lease(defaultTTL))
+		c.unlockAndAssertClean(c.mustLock(c.Resume(background, "x", first.Value())))
+		c.resetStopwatch()
+		c.assertNoError(c.Close())
+		c.assertElapsed(0)
+	})
+}
+
 func TestMultiLockWhileCloseWaits(t *testing.T) {
 	closeUnderSet := func(c *client) (set *multilock.Lock, closed func() error) {
 		set, err := multilock.New(c.Locker, "x", "y").TryLock(background)
@@ -191,7 +216,7 @@ func TestMultiLockWhileCloseWaits(t *testing.T) {
 	}
 	modelNodes(3).subtest(t, "extended and unlocked", func(c *client) {
 		set, closed := closeUnderSet(c)
-		c.assertNoError(set.Extend(background))
+		c.assertErrorIs(set.Extend(background), redlock.ErrClosed)
 		c.assertNoError(set.Unlock(background))
 		c.assertErrorIs(set.Err(), redlock.ErrReleased, redlock.ErrClosed)
 		c.assertNoError(closed())

@@ -43,7 +43,7 @@ func (a *Acquirer) Resume(ctx context.Context, name, value string, options setti
 
 	// This comes last, because ctx may be derived from the context of the old lock.
 	if old := a.Held.Find(value); old != nil {
-		old.Lose(errors.New("the lock was taken over by Resume"))
+		old.LoseAndRelease(errors.New("the lock was taken over by Resume"))
 	}
 	return handle, nil
 }

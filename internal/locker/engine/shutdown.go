@@ -132,6 +132,7 @@ func (e *Engine) runShutdown() {
 	e.parts.Held.Interrupt()
 	e.parts.Waiters.Close()
 	e.awaitUnlocks()
+	e.parts.Held.ExtendToEndOfMinHolds()
 	e.parts.Fleet.StopCatchUps()
 	e.finishReleases()
 	close(s.releasesDone)

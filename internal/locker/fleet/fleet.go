@@ -85,7 +85,7 @@ func NewAdmin(group *broadcast.Group, proposer *tokens.Proposer) *Admin {
 	}
 }
 
-// Wait returns when all catch-up jobs have ended. Call it after the group has been closed.
+// Wait returns when all catch-up jobs have ended. Call it after StopCatchUps.
 func (a *Admin) Wait() {
 	a.catchUpMu.Lock()
 	running := slices.Collect(maps.Values(a.catchUpDoneByNode))

@@ -48,7 +48,7 @@ func (l *Lock) ExtendByValue(ctx context.Context, ttl time.Duration) (time.Time,
 	if err == nil {
 		return h.Until(), nil
 	}
-	if l.HasEnded() {
+	if h.errIfEnded() != nil {
 		return time.Time{}, l.errorForValue()
 	}
 	return time.Time{}, err
@@ -126,4 +126,11 @@ func (h *Handle) Detach() (value string, err error) {
 	l.table.remove(l)
 	l.emit(eventContext{l.ctx}, event.Event{Kind: event.LockDetached})
 	return c.Value(), nil
+}
+
+// LoseAndRelease ends a lock whose value has been replaced on the nodes. Its keys protect nothing any more, so Close does
+// not wait for its Unlock.
+func (l *Lock) LoseAndRelease(cause error) {
+	l.Lose(cause)
+	l.releaseKeys()
 }

@@ -2,6 +2,7 @@ package held
 
 import (
 	"context"
+	"sync"
 
 	"github.com/quorumlock/redlock/internal/locker/claim"
 	"github.com/quorumlock/redlock/internal/locker/errs"
@@ -13,7 +14,7 @@ import (
 // After a wait for Unlock, LeaveAll gives up the remaining locks. It must not free them, because their holders may still
 // be working.
 
-// errLeftToExpire is the result of an Unlock that comes after LeaveAll.
+// errLeftToExpire is the error of a lock that LeaveAll has ended. That of an interrupted lock is ErrClosed itself.
 var errLeftToExpire = errs.Because(errs.ErrClosed, "the lock was not unlocked in time, and is left to expire")
 
 // Interrupt cancels the contexts of all locks. The Locker must already be marked as closed, so that no lock is added
@@ -50,7 +51,6 @@ func (l *Lock) interrupt() {
 	}
 	l.interruptedAt = l.now()
 	l.cancelContextsLocked()
-	l.extendToEndOfMinHoldLocked()
 	onCancel := l.onCancel
 	l.mu.Unlock()
 	if onCancel != nil {
@@ -58,13 +58,32 @@ func (l *Lock) interrupt() {
 	}
 }
 
-// extendToEndOfMinHoldLocked gives a long lock its MinHold in case it is never unlocked. LeaveAll reports a failure.
-func (l *Lock) extendToEndOfMinHoldLocked() {
-	holdEnd := l.acquiredAt.Add(l.minHold)
-	if l.claim.MayBeListedLocked() && holdEnd.After(l.validUntil) {
-		h := &Handle{lock: l}
-		go h.ExtendFor(eventContext{context.WithoutCancel(l.ctx)}, holdEnd.Sub(l.interruptedAt))
+// ExtendToEndOfMinHolds gives the long locks that were not unlocked their MinHold. LeaveAll reports a failure. The wait is
+// limited, because an observer could block an extension.
+func (t *Table) ExtendToEndOfMinHolds() {
+	var extensions sync.WaitGroup
+	for _, l := range t.Locks() {
+		l.mu.Lock()
+		holdEnd := l.acquiredAt.Add(l.minHold)
+		needsExtension := holdEnd.After(l.validUntil) && l.isExtendedForMinHoldLocked()
+		l.mu.Unlock()
+		if needsExtension {
+			ctx := eventContext{context.WithoutCancel(l.ctx)}
+			extensions.Go(func() { _ = (&Handle{lock: l}).ExtendFor(ctx, holdEnd.Sub(l.now())) })
+		}
 	}
+	wait, endWait := context.WithTimeout(context.Background(), t.group.Settings.NodeTimeout)
+	go func() {
+		defer endWait()
+		extensions.Wait()
+	}()
+	<-wait.Done()
+}
+
+// isExtendedForMinHoldLocked reports whether Close extends the lock instead of replacing it with a placeholder. The holder
+// of a long lock may rely on it to survive restarts that a placeholder would not.
+func (l *Lock) isExtendedForMinHoldLocked() bool {
+	return l.claim.MayBeListedLocked() && l.settings().CheckLockTTL("MinHold", l.minHold) == nil
 }
 
 // wasInterrupted reports whether the Locker began to close while the lock was held.
@@ -105,8 +124,8 @@ func (t *Table) LeaveAll(events *event.Queue) (names []string) {
 	return names
 }
 
-// blocksNameUnexpectedly reports whether LeaveAll has left keys that keep other clients out, apart from those that end
-// about when a MinHold does.
+// blocksNameUnexpectedly reports whether LeaveAll has left keys that keep other clients out, apart from those that a
+// running MinHold accounts for.
 func (l *Lock) blocksNameUnexpectedly() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -119,7 +138,7 @@ func (l *Lock) blocksNameUnexpectedly() bool {
 	}
 	holdEnd := l.acquiredAt.Add(l.minHold)
 	endsTooEarly := holdEnd.Sub(l.validUntil) > l.settings().Drift(max(l.minHold, l.ttl))
-	endsTooLate := l.validUntil.Sub(holdEnd) > max(l.table.group.MaxTTL(), l.settings().TTL)
+	endsTooLate := l.isLease && l.validUntil.Sub(holdEnd) > l.table.group.MaxTTL()
 	return !holdEnd.After(l.interruptedAt) || endsTooEarly || endsTooLate
 }
 

@@ -1,11 +1,15 @@
 package held
 
-import "github.com/quorumlock/redlock/internal/locker/event"
+import (
+	"errors"
+
+	"github.com/quorumlock/redlock/internal/locker/event"
+)
 
 // FinishWith ends the lock in the first state whose error is cause, and reports whether it was held until then.
 func (l *Lock) FinishWith(cause error) bool {
 	final := stateLost
-	for final.err() != cause {
+	for !errors.Is(final.err(), cause) {
 		final++
 	}
 	if !l.endWithoutReleasingKeys(final, nil) {

@@ -65,7 +65,7 @@ func (h *Handle) extend(ctx context.Context, ttl time.Duration, policy retryPoli
 			return h.errIfEnded()
 		}
 		if conclusive := l.applyExtension(ctx, bid); conclusive {
-			return h.errIfEnded()
+			return h.Err()
 		}
 		t := bid.Tally()
 		if t.FailedPermanently() {

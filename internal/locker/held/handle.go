@@ -70,16 +70,10 @@ func (h *Handle) Err() error {
 
 // errIfEnded is like Err, but returns nil for a lock that Close has only interrupted.
 func (h *Handle) errIfEnded() error {
-	err := h.Err()
-	if err != errs.ErrClosed {
+	if err := h.Err(); err != errs.ErrClosed {
 		return err
 	}
-	h.lock.mu.Lock()
-	defer h.lock.mu.Unlock()
-	if h.lock.state == stateClosed {
-		return errLeftToExpire
-	}
-	return h.lock.state.err()
+	return nil
 }
 
 // Name implements redlock.Lock.Name.

@@ -94,7 +94,7 @@ type fixture struct {
 	suspended time.Duration
 	sent      []sentRequest
 	events    []redlock.Event
-	// acquired keeps the locks reachable, so that garbage collection does not end them.
+	// acquired has the results of mustLock.
 	acquired []*redlock.Lock
 }
 

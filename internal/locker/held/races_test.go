@@ -143,7 +143,7 @@ func TestLockEndsOnlyOnce(t *testing.T) {
 		}
 		_ = handle.Unlock(t.Context())
 		cause := context.Cause(handle.Context())
-		if sent := nodes[0].sent.Load(); !errors.Is(handle.Err(), first) || cause != first || int(sent) != wantRequests {
+		if sent := nodes[0].sent.Load(); !errors.Is(handle.Err(), first) || !errors.Is(cause, first) || int(sent) != wantRequests {
 			t.Errorf("ended by %v, with cause %v and %d requests, want %v", handle.Err(), cause, sent, first)
 		}
 	}

@@ -44,7 +44,7 @@ func (s state) err() error {
 	case stateReleased, stateDetached:
 		return errs.ErrReleased
 	case stateClosed:
-		return errs.ErrClosed
+		return errLeftToExpire
 	}
 	return nil
 }
@@ -57,15 +57,8 @@ func (l *Lock) errLocked() error {
 	return l.state.err()
 }
 
-// HasEnded reports whether the lock is no longer held. Unlike Err, it does not count an interruption by Close.
-func (l *Lock) HasEnded() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.state.ended()
-}
-
-// Ended returns a channel that is closed when HasEnded becomes true. The channel is made at the first call, because
-// few locks need one.
+// Ended returns a channel that is closed when the lock is no longer held, which an interruption by Close does not mean.
+// The channel is made at the first call, because few locks need one.
 func (l *Lock) Ended() <-chan struct{} {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -149,8 +142,8 @@ func (l *Lock) cancelContextsLocked() {
 	}
 }
 
-// OnCancel registers the one function that is called when Close interrupts the lock, and when the lock ends. Its cause
-// is ErrLost, ErrReleased or ErrClosed. If either has happened already, the function is called at once.
+// OnCancel registers the one function that is called when Close interrupts the lock, with ErrClosed itself, and when
+// the lock ends. If either has happened already, the function is called at once.
 func (l *Lock) OnCancel(f func(l *Lock, cause error)) {
 	l.mu.Lock()
 	l.onCancel = f
