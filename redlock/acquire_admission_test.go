@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/test/holders"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/multilock"
 	"github.com/quorumlock/redlock/node"
@@ -80,7 +81,7 @@ func TestAdmissionBacklogDoesNotDelayOtherCalls(t *testing.T) {
 			return s.Key == "late"
 		})), 0)
 		c.assertTrue(len(c.roundTimes()) < 5500, "the backlog drained too early")
-		go redlock.ReleaseLocksOnClose(c.Locker)
+		go holders.ReleaseOnClose(c.Locker)
 		err := c.Close()
 		waitForCallers()
 		assertReturnedWithin(2*nodeTimeout, err)
@@ -203,7 +204,7 @@ func TestTryLockIsNotDelayedByWokenWaiters(t *testing.T) {
 		defer c.startCallers(2000, c.lockAndUnlock())()
 		time.Sleep(500 * ms)
 		c.setLinks(latency(0, 100*ms))
-		go redlock.ReleaseLocksOnClose(holder.Locker)
+		go holders.ReleaseOnClose(holder.Locker)
 		c.assertNoError(holder.Close())
 		c.resetStopwatch()
 		c.mustAcquire(tryLock)
@@ -318,7 +319,7 @@ func TestOverload(t *testing.T) {
 		c.requireNoLockLost()
 		c.assertEqual("the last event", f.lastEvent(redlock.OverloadStarted, redlock.OverloadEnded).Kind, redlock.OverloadEnded)
 
-		go redlock.ReleaseLocksOnClose(c.Locker)
+		go holders.ReleaseOnClose(c.Locker)
 		c.assertNoError(c.Close())
 		for _, line := range []string{`WARN msg="redlock: overload started" error=`, `INFO msg="redlock: overload ended"`} {
 			c.assertTrue(strings.Contains(log.String(), line), "the log lacks %s", line)
@@ -341,7 +342,7 @@ func TestOverload(t *testing.T) {
 	modelNodes(1).subtest(t, "Close ends a call that waits", func(f *client) {
 		c := f.newOverloadedClient(20 * sec)
 		waiter := c.enqueueWaiter(blockingLock)
-		go redlock.ReleaseLocksOnClose(c.Locker)
+		go holders.ReleaseOnClose(c.Locker)
 		c.assertNoError(c.Close())
 		c.assertErrorIs(waiter.waitForResult(), redlock.ErrClosed)
 	})

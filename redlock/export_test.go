@@ -1,7 +1,6 @@
 package redlock
 
 import (
-	"context"
 	"time"
 	"weak"
 )
@@ -28,15 +27,6 @@ func (l *Locker) ObserveToken(n uint64) { l.acquirer().Tokens.Observe(n) }
 func WatchAnchor(l *Locker) (isDropped func() bool) {
 	anchor := weak.Make(l.acquirer().Anchor)
 	return func() bool { return anchor.Value() == nil }
-}
-
-// ReleaseLocksOnClose waits until l begins to close, and then releases all its locks, as their holders would.
-func ReleaseLocksOnClose(l *Locker) {
-	<-l.group().Closing
-	l.acquirer().Held.Interrupt()
-	for _, lock := range l.acquirer().Held.Locks() {
-		go lock.ReleaseByValue(context.Background())
-	}
 }
 
 // CloseWithoutAnchor returns a function that closes l, and does not keep it from being dropped.

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/test/holders"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
@@ -280,7 +281,7 @@ func TestObserverMayCallClose(t *testing.T) {
 			}
 		}))
 		c.mustTryLockAndSleep(hourLease)
-		go redlock.ReleaseLocksOnClose(c.Locker)
+		go holders.ReleaseOnClose(c.Locker)
 		closer.Store(c.Locker)
 		switch kind {
 		case redlock.AcquireEnded, redlock.RenewEnded:
@@ -315,7 +316,7 @@ func TestObserverMayCallCloseDuringAnAttempt(t *testing.T) {
 			}
 		}))
 		c.models[0].advanceTokenCounter(time.Hour)
-		go redlock.ReleaseLocksOnClose(c.Locker)
+		go holders.ReleaseOnClose(c.Locker)
 		_ = c.acquireErr(tryLock)
 		c.assertNoError(closeErr)
 		c.assertErrorIs(c.acquireErr(tryLock), redlock.ErrClosed)

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/test/holders"
 	"github.com/quorumlock/redlock/multilock"
 	"github.com/quorumlock/redlock/redlock"
 )
@@ -122,7 +123,7 @@ type waitingApp struct {
 }
 
 func (app *waitingApp) close() {
-	go redlock.ReleaseLocksOnClose(app.locker)
+	go holders.ReleaseOnClose(app.locker)
 	err := app.locker.Close()
 	app.mu.Lock()
 	defer app.mu.Unlock()

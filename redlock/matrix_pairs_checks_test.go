@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/holders"
 	"github.com/quorumlock/redlock/multilock"
 	"github.com/quorumlock/redlock/redlock"
 )
@@ -177,7 +178,7 @@ func (fx *pairFixture) unlock(ctx context.Context, h *subjectHandle) error {
 // closeOwner closes the Locker of the handle, whose holders stop immediately. Close fails only if it cannot release a
 // long lock, and then names it.
 func (fx *pairFixture) closeOwner() error {
-	go redlock.ReleaseLocksOnClose(fx.owner)
+	go holders.ReleaseOnClose(fx.owner)
 	err := fx.owner.Close()
 	if err == nil {
 		return nil

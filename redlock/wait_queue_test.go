@@ -12,6 +12,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/holders"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
@@ -44,7 +45,7 @@ func TestNothingIsLeftOfAWaiter(t *testing.T) {
 				if end == context.Canceled {
 					w.cancel()
 				} else if end == redlock.ErrClosed {
-					go redlock.ReleaseLocksOnClose(c.Locker)
+					go holders.ReleaseOnClose(c.Locker)
 					c.assertNoError(c.Close())
 				}
 				err := w.waitForResult()
@@ -231,7 +232,7 @@ func TestMessagesAboutSlots(t *testing.T) {
 		time.Sleep(100 * ms)
 		c.assertEqual("it has made a round", c.broadcastCount(node.Acquire) > 0, r.startsRound)
 		lock := pending.waitForLock()
-		go redlock.ReleaseLocksOnClose(holder.Locker)
+		go holders.ReleaseOnClose(holder.Locker)
 		c.assertNoError(holder.Close())
 		c.unlockAndAssertClean(lock)
 	})

@@ -7,6 +7,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/locker/acquire"
 	"github.com/quorumlock/redlock/internal/opaque"
+	"github.com/quorumlock/redlock/internal/test/holders"
 	"github.com/quorumlock/redlock/redlock"
 )
 
@@ -32,8 +33,7 @@ func (f *Fleet) Locker(t testing.TB, opts ...redlock.Option) *redlock.Locker {
 	if err != nil {
 		t.Fatalf("redlocktest: %v", err)
 	}
-	// The error is ignored, because Close cannot release locks on nodes that the test has made unavailable.
-	t.Cleanup(func() { _ = opaque.Pointer(locker).Engine().ReleaseAllAndClose() })
+	t.Cleanup(func() { holders.ReleaseAndClose(locker) })
 	if err := f.bootstrapOnce(locker); err != nil {
 		t.Fatalf("redlocktest: bootstrap failed (the first Locker of a fleet requires all nodes to be new and reachable): %v", err)
 	}

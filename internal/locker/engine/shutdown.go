@@ -109,14 +109,6 @@ func (e *Engine) awaitShutdownOrContext(ctx context.Context) {
 	}
 }
 
-// ReleaseAllAndClose is like Close, but frees the held locks instead of waiting for their holders. It is for the cleanup
-// of tests.
-func (e *Engine) ReleaseAllAndClose() error {
-	e.beginShutdown()
-	e.parts.Held.ReleaseAll(&e.backgroundEvents)
-	return e.Close()
-}
-
 // beginShutdown marks the Locker as closed and starts the shutdown, unless that has been done. From then on no new
 // attempt or held lock can begin. Every waiting call wakes up and undoes its own attempt.
 func (e *Engine) beginShutdown() {

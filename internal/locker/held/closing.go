@@ -141,15 +141,3 @@ func (l *Lock) blocksNameUnexpectedly() bool {
 	endsTooLate := l.isLease && l.validUntil.Sub(holdEnd) > l.table.group.MaxTTL()
 	return !holdEnd.After(l.interruptedAt) || endsTooEarly || endsTooLate
 }
-
-// ReleaseAll releases all locks of a closed Locker, even if their holders are still working. Only the cleanup of a test
-// may do that.
-func (t *Table) ReleaseAll(events *event.Queue) {
-	for _, l := range t.Locks() {
-		l.interrupt()
-		if wasHeld := l.endWithoutReleasingKeys(stateReleased, nil); wasHeld {
-			events.Add(func() { l.emit(eventContext{l.ctx}, event.Event{Kind: event.ReleaseEnded}) })
-		}
-		l.releaseKeys()
-	}
-}

@@ -15,6 +15,7 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/held"
 	"github.com/quorumlock/redlock/internal/opaque"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/holders"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 	"github.com/quorumlock/redlock/redlock"
@@ -55,7 +56,7 @@ func newGrantingLocker(tb testing.TB, releaseDelay time.Duration, opts ...redloc
 	if err != nil {
 		tb.Fatal(err)
 	}
-	tb.Cleanup(func() { _ = opaque.Pointer(locker).Engine().ReleaseAllAndClose() })
+	tb.Cleanup(func() { holders.ReleaseAndClose(locker) })
 	return locker, n
 }
 

@@ -29,8 +29,8 @@ import (
 	"github.com/redis/go-redis/v9/logging"
 
 	"github.com/quorumlock/redlock/internal/locker/errs"
-	"github.com/quorumlock/redlock/internal/opaque"
 	_ "github.com/quorumlock/redlock/internal/test/cleanenv"
+	"github.com/quorumlock/redlock/internal/test/holders"
 	"github.com/quorumlock/redlock/internal/test/ports"
 	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/redlock"
@@ -163,7 +163,7 @@ func testOptions(ttl time.Duration, opts ...redlock.Option) []redlock.Option {
 func (t *fixture) mustOpen(locker *redlock.Locker, err error) *redlock.Locker {
 	t.Helper()
 	require.NoError(t, err)
-	t.Cleanup(func() { _ = opaque.Pointer(locker).Engine().ReleaseAllAndClose() })
+	t.Cleanup(func() { holders.ReleaseAndClose(locker) })
 	return locker
 }
 
