@@ -145,7 +145,11 @@ func (e *Engine) runShutdown() {
 
 // awaitUnlocks waits until no lock is left, or else for unlockWait and for every Shutdown that has a deadline.
 func (e *Engine) awaitUnlocks() {
-	drained := e.parts.Held.Drained()
+	drained := make(chan struct{})
+	go func() {
+		e.parts.Held.Wait() // LeaveAll ends this wait at the latest.
+		close(drained)
+	}()
 	select {
 	case <-drained:
 		return

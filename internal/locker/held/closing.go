@@ -23,19 +23,10 @@ func (t *Table) Interrupt() {
 	for _, l := range t.Locks() {
 		l.interrupt()
 	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.signalIfDrainedLocked()
 }
 
-// Drained returns a channel that is closed when the Locker is closed and has no locks left.
-func (t *Table) Drained() <-chan struct{} { return t.drained.Done() }
-
-func (t *Table) signalIfDrainedLocked() {
-	if len(t.locksByValue) == 0 && t.group.Closed() {
-		t.markDrained()
-	}
-}
+// Wait returns when the table is empty. Call it only after Interrupt.
+func (t *Table) Wait() { t.members.Wait() }
 
 func (l *Lock) interrupt() {
 	l.mu.Lock()

@@ -25,13 +25,9 @@ const (
 )
 
 // allowedNextStates lists, for each state, the states that may follow it. No state follows an ended one.
-var allowedNextStates = [...][]state{
+var allowedNextStates = [stateDetached + 1][]state{
 	stateHeld:        {stateDowngrading, stateLost, stateReleased, stateClosed, stateDetached},
 	stateDowngrading: {stateHeld, stateLost, stateReleased, stateClosed},
-	stateLost:        nil,
-	stateReleased:    nil,
-	stateClosed:      nil,
-	stateDetached:    nil,
 }
 
 func (s state) ended() bool { return s > stateDowngrading }

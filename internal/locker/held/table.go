@@ -22,7 +22,6 @@
 package held
 
 import (
-	"context"
 	"maps"
 	"slices"
 	"sync"
@@ -59,9 +58,8 @@ type Table struct {
 	// roundDownRenewalTime.
 	renewalRoundingOrigin time.Time
 
-	// drained is cancelled, through markDrained, when the Locker is closed and has no locks left.
-	drained     context.Context
-	markDrained context.CancelFunc
+	// members counts the locks in locksByValue.
+	members sync.WaitGroup
 
 	// mu guards the fields below.
 	mu sync.Mutex
@@ -96,7 +94,6 @@ func NewTable(
 		renewalRoundingOrigin: group.Clock.Now(),
 		locksByValue:          make(map[string]*Lock),
 	}
-	t.drained, t.markDrained = context.WithCancel(context.Background())
 	t.renewals = timers.New(group.Clock, heartbeat, t.onRenewalsDue)
 	t.shortRenewals = timers.New(group.Clock, heartbeat, t.onShortRenewalsDue)
 	return t
@@ -117,6 +114,7 @@ func (t *Table) add(l *Lock) bool {
 		return false
 	}
 	t.locksByValue[l.claim.Value()] = l
+	t.members.Add(1)
 	t.mu.Unlock()
 	if t.group.Settings.Revocation {
 		t.subscriptions.Retain()
@@ -129,7 +127,7 @@ func (t *Table) remove(l *Lock) {
 	t.expiries.Remove(&l.expiryEntry)
 	t.mu.Lock()
 	delete(t.locksByValue, l.claim.Value()) // The claim of a lock that has ended does not change.
-	t.signalIfDrainedLocked()
+	t.members.Done()
 	t.mu.Unlock()
 	if t.group.Settings.Revocation {
 		t.subscriptions.Release()
