@@ -16,21 +16,21 @@ type Box[T any] struct{ impl T }
 
 func (b *Box[T]) contents() *T { return &b.impl }
 
-// public is a pointer to a struct S that embeds a Box[T].
-type public[S, T any] interface {
+// Public is a pointer to a struct S that embeds a Box[T].
+type Public[S, T any] interface {
 	*S
 	contents() *T
 }
 
 // Wrap returns a new S that holds impl.
-func Wrap[S, T any, P public[S, T]](impl T) P {
+func Wrap[S, T any, P Public[S, T]](impl T) P {
 	p := P(new(S))
 	*p.contents() = impl
 	return p
 }
 
 // Pointer returns the address of the implementation inside p, or nil if p is nil.
-func Pointer[S, T any, P public[S, T]](p P) *T {
+func Pointer[S, T any, P Public[S, T]](p P) *T {
 	if p == nil {
 		return nil
 	}
@@ -39,7 +39,7 @@ func Pointer[S, T any, P public[S, T]](p P) *T {
 
 // Value returns the implementation inside p, or the zero T if p is nil. It copies the T, so use [Pointer] for an
 // implementation that has mutable state and is not a pointer itself.
-func Value[S, T any, P public[S, T]](p P) T {
+func Value[S, T any, P Public[S, T]](p P) T {
 	if p == nil {
 		var zero T
 		return zero
