@@ -1,7 +1,6 @@
 package claim
 
 import (
-	"context"
 	"time"
 
 	"github.com/quorumlock/redlock/internal/locker/broadcast"
@@ -56,25 +55,8 @@ func (r *Refusal) Outage() bool {
 // fencing token, and validity is left. Otherwise it returns a *Refusal, or the error of an interrupted wait.
 //
 // If the nodes disagree about the token, Confirm sets WroteTokenBack and waits for a second round trip.
-// timeout, which may be nil, ends that wait.
-func (b *Bid) Confirm(ctx context.Context, timeout <-chan time.Time) error {
-	group := b.Claims[0].registry.group
-	return b.confirm(func(decided <-chan struct{}) error { return group.AwaitUntil(ctx, decided, timeout) })
-}
-
-// ConfirmWhileClosing waits for the decision, and is then like Confirm. Only the nodes' timeouts limit its waits.
-func (b *Bid) ConfirmWhileClosing() error {
-	<-b.Decided()
-	return b.confirm(func(decided <-chan struct{}) error {
-		<-decided
-		return nil
-	})
-}
-
-// awaitDecision waits until a broadcast is decided, or returns why the wait was interrupted.
-type awaitDecision func(decided <-chan struct{}) error
-
-func (b *Bid) confirm(await awaitDecision) error {
+// await performs that wait, and returns an error if it is interrupted.
+func (b *Bid) Confirm(await func(decided <-chan struct{}) error) error {
 	won := b.Outcome() == quorum.Won
 	if won && b.Claims[0].registry.group.Settings.Fencing {
 		if err := b.agreeOnToken(await); err != nil {

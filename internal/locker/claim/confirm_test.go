@@ -34,9 +34,9 @@ func TestWonBidIsUsableWithinItsValidityAndTheQuarantine(t *testing.T) {
 			bid := f.sendBid(protocol.Acquire{TTL: ttl}.Request())
 			f.answer("G")
 			time.Sleep(usableFor - 1)
-			require.NoError(f, bid.Confirm(f.Context(), nil))
+			require.NoError(f, bid.Confirm(f.await))
 			time.Sleep(time.Nanosecond)
-			require.ErrorIs(f, claim.AsRefusal(bid.Confirm(f.Context(), nil)).Err, errs.ErrNoQuorum)
+			require.ErrorIs(f, claim.AsRefusal(bid.Confirm(f.await)).Err, errs.ErrNoQuorum)
 		})
 	}
 }
@@ -49,7 +49,7 @@ func TestOutageRequiresAMajorityOfUnusableNodes(t *testing.T) {
 		runWithNodes(t, replies, 3, func(f *fixture) {
 			bid := f.sendBid(protocol.Acquire{TTL: shortTTL}.Request())
 			f.answer(replies)
-			require.Equal(f, "outage", claim.AsRefusal(bid.Confirm(f.Context(), nil)).Outage(), want)
+			require.Equal(f, "outage", claim.AsRefusal(bid.Confirm(f.await)).Outage(), want)
 		})
 	}
 	if new(claim.Refusal).Outage() {
@@ -89,7 +89,7 @@ func TestWriteBackAsksOnlyNodesThatMayNeedTheToken(t *testing.T) {
 			}
 			f.answer("...RS")
 			time.Sleep(after)
-			result := startCall(func() error { return bid.Confirm(f.Context(), nil) })
+			result := startCall(func() error { return bid.Confirm(f.await) })
 			fence := f.nodes[1].unseen[0]
 			require.Equal(f, "token and TTL", fmt.Sprint(fence.Token, fence.TTL), "9 1m0s")
 			require.Equal(f, "stall timeout since the acquire", protocol.StallTimeoutOf(&fence).Limit+after, 3*time.Second)
@@ -108,7 +108,7 @@ func TestLaterProposalsExceedAGrantedToken(t *testing.T) {
 		const token = 1 << 60
 		bid := f.sendBid(protocol.Acquire{TTL: shortTTL}.Request())
 		f.nodes[0].answer(node.Reply{Vote: quorum.Granted, Token: token})
-		require.NoError(f, bid.Confirm(f.Context(), nil))
+		require.NoError(f, bid.Confirm(f.await))
 		require.Equal(f, "proposal", f.HandoffRequest(protocol.Release{}, claim.Successor{}).Token, token+1)
 	})
 }

@@ -12,7 +12,7 @@ import (
 // agreeOnToken makes the largest token that any node has granted the fencing token of the new locks. It returns
 // nil once a majority has that token. If the nodes have granted different tokens, it first writes the largest back
 // to them (R10).
-func (b *Bid) agreeOnToken(await awaitDecision) error {
+func (b *Bid) agreeOnToken(await func(decided <-chan struct{}) error) error {
 	// All locks of one request have received the same replies, so it is enough to look at the first.
 	first := b.Claims[0]
 	first.mu.Lock()

@@ -111,6 +111,9 @@ type fixture struct {
 	closing chan struct{}
 }
 
+// await is the argument of Confirm for a call without a time limit.
+func (f *fixture) await(decided <-chan struct{}) error { return f.group.Await(f.Context(), decided) }
+
 // runWithNodes runs test as a subtest in virtual time, on a fixture with nodeCount nodes.
 func runWithNodes(t *testing.T, title string, nodeCount int, test func(f *fixture)) {
 	t.Run(title, func(t *testing.T) {

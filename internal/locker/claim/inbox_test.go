@@ -90,7 +90,7 @@ func TestLateHandoffMessageDoesNotProveTheToken(t *testing.T) {
 		f.nodes[2].publish(node.Message{Kind: node.Granted, Key: "x", Value: c.Value(), Token: 7})
 		bid := f.NewBid(c.FirstRequest(), time.Now(), []*claim.Claim{c})
 		bid.SendWithKnownVotes([]quorum.Vote{quorum.Granted, quorum.Granted, quorum.Unknown})
-		confirmed := startCall(func() error { return bid.Confirm(f.Context(), nil) })
+		confirmed := startCall(func() error { return bid.Confirm(f.await) })
 		f.assertSent("fence | - | fence")
 		f.answer("G.G")
 		require.NoError(f, <-confirmed)

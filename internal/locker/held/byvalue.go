@@ -54,14 +54,14 @@ func (l *Lock) ExtendByValue(ctx context.Context, ttl time.Duration) (time.Time,
 	return time.Time{}, err
 }
 
-// mayLeaveKeysLocked reports whether the keys are left to expire. That is so if Close has stopped waiting for Unlock,
-// unless prepareMinHoldLocked has arranged for placeholders to replace them.
+// mayLeaveKeysLocked reports whether the keys are left to expire. That is so after Detach, and if Close has
+// stopped waiting for Unlock, unless prepareMinHoldLocked has arranged for placeholders to replace them.
 //
 // It is also so if the lock has run out, and was not being renewed. Another Locker may have extended it by its value, so
 // a release could end a lock that somebody relies on. If nobody has extended the keys, they expire by themselves after
 // the allowance for drift (R11). A permit cannot be extended in that way.
 func (l *Lock) mayLeaveKeysLocked() bool {
-	if l.state == stateClosed || l.isAbandoned {
+	if l.state == stateClosed || l.state == stateDetached || l.isAbandoned {
 		return l.claim.MinHold() == nil
 	}
 	if l.state != stateLost || l.IsPermit() || l.downgradeClaim != nil || l.mayRenewAtLocked(l.now()) || !l.expiredLocked() {
@@ -121,11 +121,9 @@ func (h *Handle) Detach() (value string, err error) {
 		}
 		return "", errs.Because(errs.ErrConfig, "Detach: a Downgrade is in progress")
 	}
-	c := l.Claim()
-	c.Detach()
-	l.table.remove(l)
+	l.releaseKeys()
 	l.emit(eventContext{l.ctx}, event.Event{Kind: event.LockDetached})
-	return c.Value(), nil
+	return l.Claim().Value(), nil
 }
 
 // LoseAndRelease ends a lock whose value has been replaced on the nodes. Its keys protect nothing any more, so Close does

@@ -26,12 +26,7 @@ func (h *Handle) Downgrade(ctx context.Context) error {
 		return err
 	}
 	bid = l.runDowngradeRounds(ctx, bid)
-	err = bid.Confirm(ctx, nil)
-	if err != nil && l.table.group.Closed() {
-		// Close has ended the waits, but the lock cannot be renewed until the Downgrade is complete.
-		ctx = context.WithoutCancel(ctx)
-		err = bid.ConfirmWhileClosing()
-	}
+	err = l.confirmDowngrade(ctx, bid)
 	if bid.WroteTokenBack {
 		token := bid.Claims[0].Token()
 		l.settings().Events.Emit(ctx, event.Event{Kind: event.TokenWrittenBack, ID: l.events.id, Name: l.name, Token: token})
@@ -44,6 +39,22 @@ func (h *Handle) Downgrade(ctx context.Context) error {
 		writer.Release(nil)
 	}
 	return h.Err()
+}
+
+// confirmDowngrade is Confirm, except that Close does not end its waits, although it may cancel ctx. The lock cannot be
+// renewed until the Downgrade is complete.
+func (l *Lock) confirmDowngrade(ctx context.Context, bid *claim.Bid) error {
+	group := l.table.group
+	if group.Closed() {
+		<-bid.Decided()
+	}
+	return bid.Confirm(func(decided <-chan struct{}) error {
+		if err := group.Await(ctx, decided); !group.Closed() {
+			return err
+		}
+		<-decided
+		return nil
+	})
 }
 
 // beginDowngrade prepares the request that makes the lock a shared one. It returns no request if a Downgrade is
