@@ -128,8 +128,6 @@ func (cc *callChecker) blocksUntil(c history.Record) time.Duration {
 		return released + cc.keyLife + unnoticed
 	case c.Kind != history.Hold:
 		return released
-	case c.How == history.Abandoned:
-		return cc.expiryOfAbandoned(c) + unnoticed
 	case c.How == history.Lost && contains(cc.health.faultFree, interval{c.Return, released}):
 		// No fault had any effect, so the lock simply expired.
 		return released + unnoticed

@@ -102,9 +102,7 @@ func firstCalls(calls []history.Record, s interval) (first []history.Record) {
 // keyInterval returns the interval in which the keys of a call were on the nodes.
 func (r run) keyInterval(c history.Record) interval {
 	switch {
-	case c.Kind == history.Hold && c.How == history.Abandoned:
-		return interval{grantTime(c), r.expiryOfAbandoned(c) + time.Duration(2*r.plan.Drift*float64(r.keyLife))}
-	case c.Kind == history.Hold && (c.How == history.Crashed || c.Text != ""):
+	case c.Kind == history.Hold && (c.How == history.Crashed || c.How == history.Abandoned || c.Text != ""):
 		// The release was never sent, or did not reach all nodes.
 		return interval{grantTime(c), max(c.End, c.Freed) + r.keyLife + r.minHoldLeft(c)}
 	case c.Kind == history.Hold:
@@ -117,13 +115,4 @@ func (r run) keyInterval(c history.Record) interval {
 		return interval{c.Granted, c.Return}
 	}
 	return interval{}
-}
-
-// expiryOfAbandoned returns when the keys expire that Close has left on the nodes, apart from clock drift. That is at
-// the end of the lock's validity or of its MinHold, however long the holder has kept working.
-func (r run) expiryOfAbandoned(h history.Record) time.Duration {
-	if h.MinHold == 0 {
-		return h.Until
-	}
-	return max(h.Until, r.acquisitionOf(h).Return+time.Duration(float64(h.MinHold)/(1-r.plan.Drift)))
 }

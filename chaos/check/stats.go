@@ -131,7 +131,7 @@ type Tally struct {
 	Together int
 	// InSets counts the locks that were acquired as part of a multi-lock.
 	InSets int
-	// MinHolds counts the locks that were released with a MinHold.
+	// MinHolds counts the locks that were released or abandoned with a MinHold that must be respected.
 	MinHolds int
 	// Lost counts the locks whose loss was detected by or reported to the holder.
 	Lost int
@@ -250,7 +250,7 @@ func (r run) tally() Tally {
 		case history.Hold:
 			t.Holds++
 			countIf(&t.Renewed, history.End(rec)-rec.Return > r.plan.TTL && r.plan.TTL > 0)
-			countIf(&t.MinHolds, confirmedMinHold(rec))
+			countIf(&t.MinHolds, r.hasGuaranteedMinHold(rec))
 			countIf(&t.InSets, rec.Set > 0)
 			countIf(&t.Shared, rec.Mode == history.Shared)
 			countIf(&t.Permits, rec.Mode == history.Permit)

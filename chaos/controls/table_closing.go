@@ -40,6 +40,22 @@ var closingControls = []Control{
 		},
 	},
 	{
+		Name:   "MinHold hides a lease",
+		Breaks: "Close names a lease that outlasts its running MinHold by more than the MaxTTL",
+		By:     check.Left,
+		Edits: []Edit{
+			replace("internal/locker/held/closing.go", "endsTooLate := l.isLease &&", "endsTooLate := false &&"),
+		},
+	},
+	{
+		Name:   "Close drops a MinHold",
+		Breaks: "Close writes a placeholder for a lock that was not unlocked, if its MinHold outlasts its key",
+		By:     check.EarlyGrant,
+		Edits: []Edit{
+			replace("internal/locker/held/unlock.go", "if validity <= 0 ||", "if true ||"),
+		},
+	},
+	{
 		Name:   "leader resigns early",
 		Breaks: "on shutdown, a leader resigns only after OnStoppedLeading has returned",
 		By:     check.DoubleGrant,

@@ -93,9 +93,8 @@ func (p *process) abandonHolds(lockers []*locker) {
 			if isUnlocking || isUnaffected || isValid && !isWaitOver {
 				continue
 			}
-			hadRunningMinHold := h.record.MinHold > 0 && h.record.Return+h.record.MinHold > p.closedAt
 			for _, l := range lockers {
-				l.ledger.recordAbandoned(workload.Values(h.lock), isValid && !hadRunningMinHold)
+				l.ledger.recordAbandoned(workload.Values(h.lock), isValid)
 			}
 			w.mu.Lock()
 			c.leftBehind[name] = leftAfterLoss

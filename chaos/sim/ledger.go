@@ -24,8 +24,8 @@ import (
 // cannot receive an error, so it may leave behind the leases that it held or had requested itself. It must not leave a
 // lease that a node merely handed off to it.
 //
-// A lock that is not unlocked in time is left to expire. Close must then name it, unless it was lost or had a MinHold
-// that was still running.
+// A lock that is not unlocked in time is left to expire. Close must then name it, unless it was lost. A running
+// MinHold is no excuse, because a lease that the audit still finds has outlasted its MinHold by more than the MaxTTL.
 type ledger struct {
 	// meta is the suffix of all values of the Locker, including those that are handed off to it.
 	meta   string

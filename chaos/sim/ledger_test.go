@@ -58,7 +58,7 @@ func TestLedgerViolations(t *testing.T) {
 		"reported by Unlock":            {[]step{holds, unlockFails}, false, false},
 		"left to expire in silence":     {[]step{holds, closeStopsWaiting(true), neverUnlocks}, false, true},
 		"left to expire and reported":   {[]step{holds, closeStopsWaiting(true), closeReportsUnreleased(name), neverUnlocks}, false, false},
-		"left with a running MinHold":   {[]step{holds, closeStopsWaiting(false), neverUnlocks}, false, false},
+		"left after it was lost":        {[]step{holds, closeStopsWaiting(false), neverUnlocks}, false, false},
 		"lost":                          {[]step{holds, loses}, false, true},
 		"killed during Close":           {[]step{holds, loses, isKilled}, false, false},
 		"reported by Close":             {[]step{closeReportsUnreleased(name)}, false, false},

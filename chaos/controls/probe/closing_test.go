@@ -2,9 +2,13 @@ package probe
 
 import (
 	"context"
+	"fmt"
 	"time"
 
+	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/history"
+	"github.com/quorumlock/redlock/chaos/sim"
+	"github.com/quorumlock/redlock/chaos/workload"
 	"github.com/quorumlock/redlock/leader"
 )
 
@@ -25,6 +29,51 @@ var closingSchedules = schedules{
 			fault 1.27s client 3 close-client unlock 1h
 			fault 1.271s client 4 close-client unlock 1h`)
 	},
+	"MinHold hides a lease": func(f *fixture) {
+		f.closeUnderHolder(minHoldPlan+"longttl 1h\nleases on", func(h history.Record) bool {
+			return workload.IsLongLock(h.Name) && h.MinHold > 0
+		})
+	},
+	// The MinHold outlasts the last renewal, which is at most 2 s after the start of Close.
+	"Close drops a MinHold": func(f *fixture) {
+		f.closeUnderHolder(minHoldPlan, func(h history.Record) bool { return h.MinHold > 9*time.Second })
+	},
+}
+
+// minHoldPlan has a TTL that permits MinHolds well above the wait for Unlock.
+const minHoldPlan = `tier sim
+nodes 3
+clients 4
+share 1
+names 1
+ttl 6s
+maxttl 6s
+calm on
+drift 0.01
+duration 60s
+guard on
+fencing on
+features minhold
+`
+
+// closeUnderHolder finds a matching hold in a plan without faults. It then runs the plan again, and closes the holder's
+// Locker right after the grant. The holder never unlocks.
+func (f *fixture) closeUnderHolder(text string, isMatch func(history.Record) bool) {
+	for seed := range 20 {
+		seeded := fmt.Sprintf("seed %d\n%s", seed, text)
+		plan, err := fault.ParsePlan(seeded)
+		if err != nil {
+			f.t.Fatal(err)
+		}
+		for _, h := range history.Held(sim.Run(f.t, plan).Records) {
+			leavesTimeToContend := h.Return+h.MinHold < plan.Duration
+			if isMatch(h) && leavesTimeToContend && h.End > h.Return+time.Millisecond {
+				f.runPlan(fmt.Sprintf("%s\nfault %v client %d close-client unlock 1h", seeded, h.Return+time.Millisecond, h.Client))
+				return
+			}
+		}
+	}
+	f.t.Fatalf("no matching hold in\n%s", text)
 }
 
 // closingPlan has the lines that all plans of closingSchedules share.
