@@ -106,8 +106,8 @@ func (lock *Lock) Until() time.Time {
 //   - [ErrLost] if the lock has expired or too few nodes still store it. A lost lock cannot be recovered.
 //   - [ErrReleased] if the lock has already been released.
 //
-// After any other error, the lock remains held at least until its previous deadline. While [Locker.Close] waits for
-// Unlock, Extend still extends the lock, but returns [ErrClosed].
+// After any other error, the lock remains held at least until its previous deadline. Once [Locker.Close] has begun,
+// Extend returns [ErrClosed], but still extends the lock for as long as Close waits for Unlock.
 //
 // Quarantined nodes do not confirm extensions longer than [Locker.MaxTTL], so use a context whose timeout is longer
 // than a quarantine. While Extend waits for these nodes, it keeps the lock alive with shorter extensions, which also

@@ -222,10 +222,9 @@ func isNil(v any) bool {
 // Close retries any releases that failed earlier, and waits for the releases as long as any node is responding.
 // Unresponsive nodes delay Close by at most two node timeouts, or three if other calls are still in progress.
 //
-// Close returns an [*UnreleasedError] that names the locks that it left to expire, except those whose [MinHold] was still
-// running, unless their [Lease] outlasts that hold by more than [Locker.MaxTTL]. It also names a lock whose release
-// failed, if the lock may remain unavailable for longer than the MaxTTL. Leftover keys on a minority of the nodes do not
-// cause an error; see [ReleaseAbandoned].
+// Close returns an [*UnreleasedError] that names the locks that it left to expire. It omits a lock that keeps its running
+// [MinHold], unless a [Lease] outlasts that hold by more than [Locker.MaxTTL]. It also names a lock whose release failed,
+// if the lock may remain unavailable for longer than the MaxTTL. For keys on a minority, see [ReleaseAbandoned].
 //
 // Close can be called more than once. Every call blocks until the Locker has shut down, even if Shutdown was called
 // first, and returns the same result. A call from an observer, a logger or a function passed to Do does not deadlock,

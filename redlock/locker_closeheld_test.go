@@ -106,6 +106,14 @@ func TestCloseKeepsTheMinHoldOfALockThatIsNotUnlocked(t *testing.T) {
 			c.assertElapsedBetween(freeAt-100*ms, freeAt+100*ms)
 		})
 	}
+	forEachCase(t, embeddedNodes(3), map[string]redlock.LockOption{
+		"of a short lease": redlock.Lease(sec), "of a long lease": redlock.Lease(15 * sec), "with MaxHold": redlock.MaxHold(sec),
+	}, func(f *client, limit redlock.LockOption) {
+		c := f.newDirectClient()
+		c.mustTryLockAndSleep(limit, redlock.MinHold(time.Hour))
+		c.assertNoError(c.Shutdown(c.ctxWithTimeout(30 * sec)))
+		c.assertTrue((c.keyExpiry(node0)-time.Hour).Abs() < sec, "the key expires at %v", c.keyExpiry(node0))
+	})
 	embeddedNodes(3).subtest(t, "far shorter than the lease", func(f *client) {
 		c := f.newDirectClient()
 		c.mustTryLockAndSleep(hourLease, redlock.MinHold(time.Minute))

@@ -135,6 +135,7 @@ func (a *Acquirer) newCall(ctx context.Context, options settings.Lock, names ...
 // AcquireEnded events.
 func (c *call) emitEndAndConvertError(err error) error {
 	if err != nil {
+		c.lastFailure = errs.PreferWrongType(c.lastFailure)
 		c.addOverloadToLastFailure()
 	}
 	if refusal := claim.AsRefusal(err); refusal != nil {
@@ -142,7 +143,7 @@ func (c *call) emitEndAndConvertError(err error) error {
 	} else if err == errs.ErrWaitOver {
 		err = cmp.Or(c.lastFailure, errNeverAttempted)
 	}
-	err = errs.OrGaveUp(c.ctx, errs.PreferWrongType(err), errs.PreferWrongType(c.lastFailure))
+	err = errs.OrGaveUp(c.ctx, errs.PreferWrongType(err), c.lastFailure)
 	c.emitEnd(err)
 	return err
 }

@@ -123,6 +123,8 @@ func (c *call) probeForQuarantine() error {
 	switch {
 	case err != nil:
 		return err
+	case t.Outcome == quorum.Won && errors.Is(c.lastFailure, errs.ErrWrongType):
+		return c.lastFailure
 	case t.Outcome == quorum.Won:
 		return errs.Detail(errs.ErrNoQuorum, errMayHaveRun)
 	}

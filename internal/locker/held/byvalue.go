@@ -125,10 +125,3 @@ func (h *Handle) Detach() (value string, err error) {
 	l.emit(eventContext{l.ctx}, event.Event{Kind: event.LockDetached})
 	return l.Claim().Value(), nil
 }
-
-// LoseAndRelease ends a lock whose value has been replaced on the nodes. Its keys protect nothing any more, so Close does
-// not wait for its Unlock.
-func (l *Lock) LoseAndRelease(cause error) {
-	l.Lose(cause)
-	l.releaseKeys()
-}

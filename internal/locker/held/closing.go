@@ -42,11 +42,20 @@ func (l *Lock) interrupt() {
 	}
 	l.interruptedAt = l.now()
 	l.cancelContextsLocked()
+	if l.mustSurviveCloseLocked() {
+		l.table.renewals.SetNoLaterThan(&l.renewal.entry, l.interruptedAt)
+	}
 	onCancel := l.onCancel
 	l.mu.Unlock()
 	if onCancel != nil {
 		onCancel(l, errs.ErrClosed)
 	}
+}
+
+// mustSurviveCloseLocked reports whether an interrupted lock would take the rest of its MinHold with it if it expired
+// during the wait for Unlock. It is then renewed even if it has a Lease or MaxHold.
+func (l *Lock) mustSurviveCloseLocked() bool {
+	return !l.interruptedAt.IsZero() && l.acquiredAt.Add(l.minHold).After(l.validUntil)
 }
 
 // ExtendToEndOfMinHolds gives the long locks that were not unlocked their MinHold. LeaveAll reports a failure. The wait is

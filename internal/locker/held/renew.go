@@ -45,7 +45,7 @@ type renewalState struct {
 
 // mayRenewAtLocked reports whether an automatic renewal may start at the given time.
 func (l *Lock) mayRenewAtLocked(at time.Time) bool {
-	return !l.isLease && (l.renewal.stopsAt.IsZero() || at.Before(l.renewal.stopsAt))
+	return l.mustSurviveCloseLocked() || !l.isLease && (l.renewal.stopsAt.IsZero() || at.Before(l.renewal.stopsAt))
 }
 
 // requireCheckLocked makes the next renewal a check. An urgent check stays urgent until it is confirmed.
