@@ -52,10 +52,11 @@ func (l *Lock) interrupt() {
 	}
 }
 
-// mustSurviveCloseLocked reports whether an interrupted lock would take the rest of its MinHold with it if it expired
-// during the wait for Unlock. It is then renewed even if it has a Lease or MaxHold.
+// mustSurviveCloseLocked reports whether Close renews a lock despite its Lease or MaxHold. If the lock expired during
+// the wait for Unlock, it would lose the rest of its MinHold.
 func (l *Lock) mustSurviveCloseLocked() bool {
-	return !l.interruptedAt.IsZero() && l.acquiredAt.Add(l.minHold).After(l.validUntil)
+	isLimited := l.isLease || !l.renewal.stopsAt.IsZero()
+	return isLimited && !l.interruptedAt.IsZero() && l.acquiredAt.Add(l.minHold).After(l.validUntil)
 }
 
 // ExtendToEndOfMinHolds gives the long locks that were not unlocked their MinHold. LeaveAll reports a failure. The wait is
