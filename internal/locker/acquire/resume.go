@@ -44,7 +44,7 @@ func (a *Acquirer) Resume(ctx context.Context, name, value string, options setti
 	// This comes last, because ctx may be derived from the context of the old lock.
 	if old := a.Held.Find(value); old != nil {
 		old.Lose(errors.New("the lock was taken over by Resume"))
-		_ = old.ReleaseByValue(ctx) // Otherwise Close would wait for its Unlock.
+		go old.ReleaseByValue(context.Background()) // Otherwise Close would wait for its Unlock.
 	}
 	return handle, nil
 }
