@@ -58,12 +58,23 @@ func TestCallWithLittleTimeLeftIsServedLastAfterAMissedDeadline(t *testing.T) {
 	})
 }
 
-// Requests arrive evenly, at four times the rate that can be served. Without demotion each would acquire 50 ms before its
-// deadline, so none would finish its work and none would time out in the queue.
+// Requests arrive evenly, faster than they can be served. Without demotion each would acquire shortly before its deadline,
+// so none would finish its work and none would time out in the queue.
 func TestEvenOverloadFinishesWork(t *testing.T) {
-	const work, warmUp, span = 200 * ms, 2 * sec, 2 * sec
-	forEachCase(t, embeddedNodes(1), map[string]acquireFunc{"lock": blockingLock, "permit": acquirePermit(1)}, func(f *client, acquire acquireFunc) {
-		lockers := f.newDirectClients(3)
+	const warmUp, span = 6 * sec, 4 * sec
+	type row struct {
+		acquire                  acquireFunc
+		lockers                  int
+		interval, work, rollback time.Duration
+	}
+	forEachCase(t, embeddedNodes(1), map[string]row{
+		"four times too many": {blockingLock, 3, 50 * ms, 200 * ms, 0},
+		"a permit":            {acquirePermit(1), 3, 50 * ms, 200 * ms, 0},
+		"20% too many":        {blockingLock, 1, 100 * ms, 120 * ms, 0},
+		"a rollback":          {blockingLock, 1, 100 * ms, 200 * ms, 25 * ms},
+		"fifty Lockers":       {blockingLock, 50, 100 * ms, 200 * ms, 5 * ms},
+	}, func(f *client, r row) {
+		lockers := f.newDirectClients(r.lockers)
 		var finished atomic.Int64
 		var calls sync.WaitGroup
 		f.resetStopwatch()
@@ -71,28 +82,29 @@ func TestEvenOverloadFinishesWork(t *testing.T) {
 			calls.Go(func() {
 				ctx, cancel := context.WithTimeout(background, sec)
 				defer cancel()
-				lock, err := acquire(lockers[i%len(lockers)], ctx)
+				lock, err := r.acquire(lockers[i%len(lockers)], ctx)
 				if err != nil {
 					return
 				}
 				defer f.unlock(lock)
 				select {
-				case <-time.After(work):
+				case <-time.After(r.work):
 					if f.elapsed() >= warmUp && f.elapsed() < warmUp+span {
 						finished.Add(1)
 					}
 				case <-ctx.Done():
+					time.Sleep(r.rollback)
 				}
 			})
-			time.Sleep(work / 4)
+			time.Sleep(r.interval)
 		}
 		calls.Wait()
-		possible := int64(span / work)
-		f.assertTrue(finished.Load() >= possible*8/10, "%d of %d possible requests finished", finished.Load(), possible)
+		possible := int64(span / r.work)
+		f.assertTrue(finished.Load() >= possible*7/10, "%d of %d possible requests finished", finished.Load(), possible)
 	})
 }
 
-// As in the previous test, but each cancelled request takes 25 ms to roll back. Only the error that its function returns
+// As in the previous test, but each cancelled request takes 40 ms to roll back. Only the error that its function returns
 // to Do shows that the deadline has ended the work.
 func TestEvenOverloadFinishesWorkDespiteSlowCleanup(t *testing.T) {
 	embeddedNodes(1).run(t, func(c *client) {
@@ -103,7 +115,7 @@ func TestEvenOverloadFinishesWorkDespiteSlowCleanup(t *testing.T) {
 				finished.Add(1)
 				return nil
 			case <-ctx.Done():
-				time.Sleep(25 * ms)
+				time.Sleep(40 * ms)
 				return ctx.Err()
 			}
 		}

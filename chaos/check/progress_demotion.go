@@ -18,11 +18,11 @@ const (
 	demotionAgeDivisor = 8
 	// longerTimeoutDivisor determines by how much the timeout of a demoted call may exceed the timeout that was missed.
 	longerTimeoutDivisor = 8
-	// lateGrantDivisor determines how little time a holder must have had left when it acquired, for its release to count
-	// as a miss.
-	lateGrantDivisor = 16
-	// cancelledWorkDivisor determines how soon after its deadline that holder must release.
-	cancelledWorkDivisor = 500
+	// lateGrantDivisor determines how little time a holder must have had left when it acquired, for its release to be a
+	// suspected miss.
+	lateGrantDivisor = 2
+	// cleanupDivisor determines how soon after its deadline that holder must release.
+	cleanupDivisor = 32
 )
 
 // miss is a missed deadline. Its interval lasts from the deadline until all Lockers have been notified.
@@ -37,7 +37,10 @@ type miss struct {
 // mayBeDemoted reports whether a miss can demote the call, and whether its own miss counts.
 func (c *call) mayBeDemoted() bool { return c.waits() && c.Timeout > 0 && !c.uses(fault.FairFeature) }
 
-// missesOf returns the misses among the calls for one lock, sorted by their start.
+// missesOf returns the misses among the calls for one lock, sorted by their start. A failed Do is a miss too, but the
+// workloads give a Do no deadline.
+//
+// A history does not show whether a call was itself demoted. The library would then ignore its miss.
 func (cc *callChecker) missesOf(calls []*call) (misses []miss) {
 	downgrades := make(map[downgrade]*call)
 	for _, c := range calls {
@@ -45,40 +48,78 @@ func (cc *callChecker) missesOf(calls []*call) (misses []miss) {
 			downgrades[downgrade{c.Client, c.Call}] = c
 		}
 	}
+	var suspected []miss
 	for _, c := range calls {
-		if knownAt, missed := missedDeadline(c, downgrades); missed {
-			misses = append(misses, miss{interval: interval{c.Call + c.Timeout, cc.noticeDeliveredBy(knownAt)}, by: c})
+		last := cmp.Or(downgrades[downgrade{c.Client, c.End}], c)
+		switch {
+		case !c.mayBeDemoted():
+		case c.timedOutInQueue():
+			misses = append(misses, cc.missKnownAt(c, c.Return))
+		case c.releasedAtDeadline(last):
+			suspected = append(suspected, cc.missKnownAt(c, last.Freed))
 		}
 	}
+	sortMisses(suspected)
+	for _, m := range suspected {
+		if cc.followsOneOf(m.by, suspected) {
+			misses = append(misses, m)
+		}
+	}
+	sortMisses(misses)
+	return misses
+}
+
+func (cc *callChecker) missKnownAt(c *call, knownAt time.Duration) miss {
+	return miss{interval: interval{c.Call + c.Timeout, cc.noticeDeliveredBy(knownAt)}, by: c}
+}
+
+// sortMisses sorts misses by their start, and sets their latestEnd.
+func sortMisses(misses []miss) {
 	slices.SortStableFunc(misses, func(a, b miss) int { return cmp.Compare(a.from, b.from) })
 	var latestEnd time.Duration
 	for i := range misses {
 		latestEnd = max(latestEnd, misses[i].to)
 		misses[i].latestEnd = latestEnd
 	}
-	return misses
 }
 
-// missedDeadline reports whether a call has timed out, or has acquired just before its deadline and released just after
-// it. knownAt is when its Locker knew that at the latest. A failed Do is a miss too, but the workloads give a Do no
-// deadline.
-//
-// A history does not show whether the call itself was demoted. The library would then ignore its miss.
-func missedDeadline(c *call, downgrades map[downgrade]*call) (knownAt time.Duration, missed bool) {
-	if !c.mayBeDemoted() {
-		return 0, false
-	}
-	deadline := c.Call + c.Timeout
-	if c.gaveUp() {
-		// The timeout of a set does not count, but a joined set may wait for a single name at one of its Lockers.
-		waitsAsSet := c.Set > 1 && !c.isJoined()
-		return c.Return, c.Return >= deadline && !waitsAsSet
-	}
-	last := cmp.Or(downgrades[downgrade{c.Client, c.End}], c)
-	acquiredLate := c.served >= deadline-c.Timeout/lateGrantDivisor
-	releasedAtDeadline := last.Freed >= deadline && last.End <= deadline+c.Timeout/cancelledWorkDivisor
-	return last.Freed, acquiredLate && releasedAtDeadline
+// overlapping returns a part of the sorted misses that includes all those which overlap an interval.
+func overlapping(misses []miss, from, to time.Duration) []miss {
+	end := sort.Search(len(misses), func(i int) bool { return misses[i].from >= to })
+	first := sort.Search(end, func(i int) bool { return misses[i].latestEnd > from })
+	return misses[first:end]
 }
+
+// timedOutInQueue reports whether the call has missed its deadline while it waited.
+func (c *call) timedOutInQueue() bool {
+	// The timeout of a set does not count, but a joined set may wait for a single name at one of its Lockers.
+	waitsAsSet := c.Set > 1 && !c.isJoined()
+	return c.gaveUp() && c.Return >= c.Call+c.Timeout && !waitsAsSet
+}
+
+// releasedAtDeadline reports whether the call has acquired late and released just after its deadline, which is a
+// suspected miss. last is the record of the release, which differs from c after a Downgrade.
+func (c *call) releasedAtDeadline(last *call) bool {
+	deadline := c.Call + c.Timeout
+	acquiredLate := !c.gaveUp() && c.served >= deadline-c.Timeout/lateGrantDivisor
+	return acquiredLate && last.Freed >= deadline && last.End <= deadline+c.Timeout/cleanupDivisor
+}
+
+// followsOneOf reports whether a call can have learned of another call's suspected miss while it waited. The library
+// also compares the two overruns, but a history does not show exactly when it measured them.
+func (cc *callChecker) followsOneOf(c *call, suspected []miss) bool {
+	for _, m := range overlapping(suspected, c.Call, c.served+1) {
+		if !cc.steps.spend(1) {
+			break
+		}
+		if m.to > c.Call && !m.isBy(c) {
+			return true
+		}
+	}
+	return false
+}
+
+func (m miss) isBy(c *call) bool { return m.by.Client == c.Client && m.by.Call == c.Call }
 
 // noticeDeliveredBy returns when the other Lockers have received all notices of a miss. Every node sends one, so any
 // fault can delay the last of them.
@@ -100,16 +141,14 @@ func (cc *callChecker) demotionTimes(c *call, misses []miss) (times interval, ok
 	if !c.mayBeDemoted() || oldEnoughAt >= c.served {
 		return interval{}, false
 	}
-	end := sort.Search(len(misses), func(i int) bool { return misses[i].from >= c.served })
-	first := sort.Search(end, func(i int) bool { return misses[i].latestEnd > oldEnoughAt })
-	for _, m := range misses[first:end] {
+	candidates := overlapping(misses, oldEnoughAt, c.served)
+	for _, m := range candidates {
 		if !cc.steps.spend(1) {
 			break
 		}
-		isOwn := m.by.Client == c.Client && m.by.Call == c.Call
 		isShortEnough := c.Timeout <= m.by.Timeout+m.by.Timeout/longerTimeoutDivisor
-		if m.to > oldEnoughAt && isShortEnough && !isOwn {
-			return interval{max(oldEnoughAt, m.from), min(misses[end-1].latestEnd, c.served)}, true
+		if m.to > oldEnoughAt && isShortEnough && !m.isBy(c) {
+			return interval{max(oldEnoughAt, m.from), min(candidates[len(candidates)-1].latestEnd, c.served)}, true
 		}
 	}
 	return interval{}, false

@@ -107,6 +107,9 @@ type Machine struct {
 	nodeClocks nodeclock.Estimator
 	// lastAnsweredPollByNode has, for each node, the start of the last poll of any agent that it has answered.
 	lastAnsweredPollByNode []time.Time
+	// lastCompleteHold is the duration of the last hold that had a WorkDeadline and ended before it. It is not kept in an
+	// agent, because an agent ends while the Locker's only caller holds the lock.
+	lastCompleteHold time.Duration
 	// timers holds the pending timers of all agents, grants and calls.
 	timers timerheap.Heap
 	// random is seeded with the time passed to New, so that a simulation is reproducible.

@@ -15,8 +15,8 @@ func seedCount(short, long uint64) uint64 {
 	return short
 }
 
-func TestSteadyWorkloadsDoNotTimeOut(t *testing.T) {
-	compareWithArrivalOrder(t, steadyWorkload, result.allTimeouts)
+func TestOrdinaryWorkloadsDoNotTimeOut(t *testing.T) {
+	compareWithArrivalOrder(t, ordinaryWorkload, result.allTimeouts)
 }
 
 func TestTimeoutsEndSoonAfterADisturbance(t *testing.T) {
@@ -49,22 +49,36 @@ func compareWithArrivalOrder(t *testing.T, generate func(seed uint64) workload, 
 
 // The other tests would also pass without any overload rule, but arrival order finishes only about half of this work.
 func TestOverloadedWorkloadsFinishMostWork(t *testing.T) {
+	requireUsefulWork(t, overloadedWorkload, 85)
+}
+
+// With steady arrivals no call times out in the queue, so only the releases of the holders show the overload.
+func TestSteadyOverloadsFinishMostWork(t *testing.T) {
+	requireUsefulWork(t, steadyOverload, 80)
+}
+
+// requireUsefulWork fails the test if the workloads finish too little of the possible work on average, or if one of them
+// wastes most of its turns.
+func requireUsefulWork(t *testing.T, generate func(uint64, callStyle) workload, wantMeanPercent float64) {
 	slowtest.SkipUnlessEnabled(t)
-	const wantPercent = 85
+	const wantLowestPercent = 50
 	for _, style := range []callStyle{doWithDeadline, lockWithDeadline} {
 		seeds := seedCount(6, 60)
 		var sum float64
 		lowest := 100.0
 		for seed := range seeds {
-			w := overloadedWorkload(seed, style)
+			w := generate(seed, style)
 			percent := run(t, w, defaultOrder).usefulPercent(w)
+			if percent < wantLowestPercent {
+				t.Errorf("only %.0f%% of the possible work is finished: %+v", percent, w)
+			}
 			sum += percent
 			lowest = min(lowest, percent)
 		}
 		mean := sum / float64(seeds)
 		t.Logf("%s: %.0f%% of the possible work is finished on average, and at least %.0f%%", style, mean, lowest)
-		if mean < wantPercent {
-			t.Errorf("the average must be at least %d%%", wantPercent)
+		if mean < wantMeanPercent {
+			t.Errorf("the average must be at least %.0f%%", wantMeanPercent)
 		}
 	}
 }

@@ -48,17 +48,26 @@ type class struct {
 	// MeanHold is the average duration of the work, and Jitter is the fraction by which it varies in either direction.
 	MeanHold time.Duration
 	Jitter   float64
-	// Cleanup is how long a caller keeps the lock after its deadline has ended the work.
+	// Cleanup is how long a caller keeps the lock on average after its deadline has ended the work.
 	Cleanup time.Duration
 	// Workers is the number of callers that make one call after another.
 	Workers int
-	// MeanInterval is the average time between random arrivals, or 0 if the class has none.
+	// MeanInterval is the average time between arrivals, or 0 if the class has none.
 	MeanInterval time.Duration
+	// IsSteady is true if the intervals vary only by the fraction IntervalJitter. Otherwise the arrivals are independent.
+	IsSteady       bool
+	IntervalJitter float64
 }
 
 func (c class) randomHold(r *rand.Rand) time.Duration {
-	deviation := c.Jitter * (2*r.Float64() - 1)
-	return scale(c.MeanHold, 1+deviation)
+	return scale(c.MeanHold, between(r, 1-c.Jitter, 1+c.Jitter))
+}
+
+func (c class) randomInterval(r *rand.Rand) time.Duration {
+	if c.IsSteady {
+		return scale(c.MeanInterval, between(r, 1-c.IntervalJitter, 1+c.IntervalJitter))
+	}
+	return scale(c.MeanInterval, r.ExpFloat64())
 }
 
 // workload describes the callers of one lock or semaphore.
@@ -106,8 +115,8 @@ func newWorkload(r *rand.Rand, seed uint64, longestHold time.Duration, timeouts 
 	return w
 }
 
-// steadyWorkload returns a workload that is within the capacity of its lock.
-func steadyWorkload(seed uint64) workload {
+// ordinaryWorkload returns a workload that is within the capacity of its lock.
+func ordinaryWorkload(seed uint64) workload {
 	r := rand.New(rand.NewPCG(seed, 1))
 	w := newWorkload(r, seed, 300*ms, shortestTimeout, 1500*ms, 3*time.Second, 8*time.Second)
 	w.Duration = 20 * time.Second
@@ -124,13 +133,16 @@ func steadyWorkload(seed uint64) workload {
 	default:
 		addWorkers(w.Classes, load)
 	}
+	if r.IntN(2) == 0 {
+		makeSteady(r, w.Classes)
+	}
 	return w
 }
 
-// disturbedWorkload returns a steady workload with one slow hold or one burst of calls.
+// disturbedWorkload returns an ordinary workload with one slow hold or one burst of calls.
 func disturbedWorkload(seed uint64) workload {
 	r := rand.New(rand.NewPCG(seed, 2))
-	w := steadyWorkload(seed)
+	w := ordinaryWorkload(seed)
 	if r.IntN(3) == 0 {
 		w.Burst = scale(shortestTimeout, between(r, 1.2, 2.2))
 	} else {
@@ -160,7 +172,31 @@ func overloadedWorkload(seed uint64, style callStyle) workload {
 	return w
 }
 
-// addArrivals gives the classes random arrivals that together request load seconds of work per second.
+// steadyOverload returns a workload of one class with 1.1 to 3 times as many steady arrivals as can be served. A
+// second class would make the arrivals irregular, so that some calls time out in the queue and reveal the overload.
+func steadyOverload(seed uint64, style callStyle) workload {
+	r := rand.New(rand.NewPCG(seed, 5))
+	w := newWorkload(r, seed, 200*ms, shortestTimeout)
+	w.Duration = warmUp + 10*time.Second
+	w.Classes = w.Classes[:1]
+	c := &w.Classes[0]
+	c.Style = style
+	if c.Kind == shared {
+		c.Kind = exclusive
+	}
+	addArrivals(w.Classes, between(r, 1.1, 3)*float64(w.Capacity))
+	makeSteady(r, w.Classes)
+	return w
+}
+
+func makeSteady(r *rand.Rand, classes []class) {
+	for i := range classes {
+		classes[i].IsSteady = true
+		classes[i].IntervalJitter = pick(r, 0, 0.05, 0.3, 0.5)
+	}
+}
+
+// addArrivals gives the classes independent arrivals that together request load seconds of work per second.
 func addArrivals(classes []class, load float64) {
 	for i := range classes {
 		classes[i].MeanInterval = scale(classes[i].MeanHold, float64(len(classes))/load)

@@ -95,7 +95,7 @@ func (r *runner) runWorker(c class, random *rand.Rand) {
 }
 
 func (r *runner) runArrivals(c class, random *rand.Rand) {
-	for sleep(r.ctx, scale(c.MeanInterval, random.ExpFloat64())) == nil {
+	for sleep(r.ctx, c.randomInterval(random)) == nil {
 		r.startCall(&r.callers, c, random)
 	}
 }
@@ -177,7 +177,8 @@ func (r *runner) work(ctx context.Context, c class, hold time.Duration) error {
 	from := r.elapsed()
 	err := sleep(ctx, hold)
 	if err != nil && r.ctx.Err() == nil {
-		time.Sleep(c.Cleanup)
+		// A cleanup varies as much as the work does.
+		time.Sleep(scale(c.Cleanup, float64(hold)/float64(c.MeanHold)))
 		return err
 	}
 	// Work that the end of the run has interrupted was not wasted.
