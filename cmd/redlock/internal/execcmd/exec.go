@@ -178,6 +178,7 @@ func (c *Command) jobSpec(path string, held heldLocks, rule graceRule) superviso
 		LeastGrace: rule.leastGrace(),
 		KillMargin: rule.killMargin(),
 
+		GraceAfterSIGTERM:    rule.graceAfterSIGTERM(),
 		ForwardToCommandOnly: c.SignalScope == "command",
 	}
 }

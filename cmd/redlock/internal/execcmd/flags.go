@@ -24,7 +24,7 @@ type Command struct {
 	Shared           bool           `xor:"kind" group:"Lock" help:"Acquire a shared lock, which allows other shared holders but no exclusive holder."`
 	Permits          *int           `xor:"kind" placeholder:"N" group:"Lock" help:"Acquire one permit of a semaphore that has N permits."`
 	ConflictExitCode uint8          `short:"E" default:"75" placeholder:"N" group:"Wait" help:"Exit status if another client holds the lock (default: ${default})."`
-	Grace            *time.Duration `placeholder:"DUR" group:"Signal" help:"Time between SIGTERM and SIGKILL when the lock is lost. Also limits how long child processes may run after a signal terminates the command (default: a fifth of the TTL)."`
+	Grace            *time.Duration `placeholder:"DUR" group:"Signal" help:"Time between SIGTERM and SIGKILL when the lock is lost. Also limits how long child processes may run after a signal terminates the command (default: a fifth of the TTL, but at least 30s if redlock receives SIGTERM and still holds the lock)."`
 	SignalScope      string         `enum:"job,command" default:"job" placeholder:"SCOPE" group:"Signal" help:"Where to forward signals: job (the command and its descendants), or command, for a daemon that stops its own workers (default: ${default})."`
 	MinHold          time.Duration  `placeholder:"DUR" group:"Lock" help:"Hold the lock for at least this long, even if the command exits earlier. Use a value greater than the clock skew between your hosts."`
 	Verbose          bool           `short:"v" xor:"voice" group:"Output" help:"Report the reason for waiting even if standard error is not a terminal."`

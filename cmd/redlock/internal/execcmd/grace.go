@@ -33,6 +33,15 @@ func (c *Command) newGraceRule(maxTTL time.Duration) graceRule {
 	return rule
 }
 
+// graceAfterSIGTERM returns how long the processes that outlive the command may clean up after a SIGTERM from outside,
+// while the locks are still renewed. An explicit --grace limits this wait too.
+func (r graceRule) graceAfterSIGTERM() time.Duration {
+	if r.chosen {
+		return r.grace
+	}
+	return 30 * time.Second
+}
+
 // killMargin returns how long before its locks expire a job is killed at the latest. Killing takes time, so there is a
 // margin even with --grace 0. It must fit into a short renewal, whatever the TTL. The supervisor widens it for a job
 // that gets a long grace.

@@ -57,6 +57,8 @@ type Tree interface {
 	Changed() <-chan os.Signal
 	// Poll collects the processes that have ended, and returns the current state.
 	Poll() State
+	// PIDs returns the IDs of those processes of the job that can be found.
+	PIDs() []int
 	// Signal sends a signal to a part of the job.
 	Signal(syscall.Signal, Part)
 	// Kill sends SIGKILL to the whole job. It may miss a process that is just being started, so the

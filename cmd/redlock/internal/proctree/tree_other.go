@@ -44,6 +44,8 @@ func (p *singleProcess) Poll() State {
 	}
 }
 
+func (p *singleProcess) PIDs() []int { return []int{p.cmd.Process.Pid} }
+
 // Signal does nothing, because these systems have no way to ask a process to end.
 func (p *singleProcess) Signal(syscall.Signal, Part) {}
 

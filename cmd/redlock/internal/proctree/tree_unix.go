@@ -123,6 +123,14 @@ func (t *unixTree) handleCommandStatus(status syscall.WaitStatus) {
 	}
 }
 
+func (t *unixTree) PIDs() []int {
+	var pids []int
+	for _, process := range t.listProcesses() {
+		pids = append(pids, process.PID)
+	}
+	return pids
+}
+
 func (t *unixTree) Signal(sig syscall.Signal, parts Part) {
 	// The processes are listed before any is signalled. A process may react to the signal by
 	// starting a child that cleans up, and that child must not get the signal.

@@ -40,6 +40,10 @@ type signalHistory struct {
 	// onlySupervisorReceivedAt holds the arrival time of each signal that has reached the supervisor process
 	// but, so far, not the redlock process.
 	onlySupervisorReceivedAt map[syscall.Signal]time.Duration
+	// firstStopRequestAt is when redlock first reported a signal that asks the job to stop, or nil.
+	firstStopRequestAt *time.Duration
+	// stopWasRepeated is true if redlock has reported another such signal that was not sent together with the first.
+	stopWasRepeated bool
 	// lastForwarded is the terminating signal that was forwarded most recently.
 	lastForwarded syscall.Signal
 	// lastForwardRecipients selects the processes of the job that have received the signal lastForwarded,
@@ -89,7 +93,7 @@ func (s *supervisor) handleRedlockSignal(sig syscall.Signal) {
 	s.redlockReceivedAt[sig] = s.now()
 	delete(s.onlySupervisorReceivedAt, sig)
 	if signals.RequestsStop(sig) {
-		s.outcome.StopRequested = true
+		s.recordStopRequest()
 	}
 	_, alreadyPending := s.ticksUntilForward[sig] // For example, timeout(1) sends each signal twice.
 	if !alreadyPending && s.phase < phaseStopping {

@@ -39,6 +39,9 @@ type Spec struct {
 	ValidUntil time.Duration
 	// Grace is the time that the job gets between SIGTERM and SIGKILL.
 	Grace time.Duration
+	// GraceAfterSIGTERM replaces a shorter Grace if somebody has stopped the job with SIGTERM. It applies only until
+	// the locks are lost or about to expire, or until the request to stop is repeated.
+	GraceAfterSIGTERM time.Duration
 	// LeastGrace is how much of the Grace a postponement must leave; see Update.PostponedUntil.
 	LeastGrace time.Duration
 	// KillMargin is a safety margin: the job gets SIGKILL at least this long before ValidUntil.

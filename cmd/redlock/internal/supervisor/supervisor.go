@@ -14,7 +14,8 @@
 //   - awaiting a late signal: The command has ended and has left processes behind. If it exited normally,
 //     those processes may continue, and the supervisor is done. But a shell that is signalled exits immediately,
 //     possibly before the same signal reaches redlock, so the supervisor waits briefly before it decides.
-//   - stopping: The job was asked to end, and has the grace period to clean up while the locks are held.
+//   - stopping: The job was asked to end, and has the grace period to clean up while the locks are held. After
+//     a SIGTERM from outside it gets longer, for as long as the locks are renewed.
 //   - killing: The job is killed repeatedly until none of its processes is left.
 //
 // Package job is the other side of this protocol, in the redlock process.
@@ -65,6 +66,8 @@ type supervisor struct {
 	// lateSignalTicksLeft counts down the short wait after the command has ended (phaseAwaitingLateSignal), during
 	// which a signal that ended the command may still reach redlock.
 	lateSignalTicksLeft int
+	// announcedLongCleanup is set once the user knows that the job may clean up for longer than the grace period.
+	announcedLongCleanup bool
 
 	signalHistory
 }
@@ -188,10 +191,13 @@ func (s *supervisor) enterDuePhaseAndSignal(state proctree.State) (done bool) {
 		s.sendSIGTERMUnlessReceived(proctree.WholeJob)
 	}
 	if s.phase == phaseStopping && s.now() >= s.killAt() {
-		s.enterPhase(phaseKilling)
 		if state.CommandEnded {
-			s.notify("child processes are still running after the %s grace period; killing them", s.spec.Grace)
+			s.announceKill()
 		}
+		s.enterPhase(phaseKilling)
+	}
+	if s.phase == phaseStopping {
+		s.announceLongCleanup()
 	}
 	if s.phase == phaseKilling {
 		s.processes.Kill()
@@ -220,7 +226,7 @@ func (s *supervisor) terminateAt() time.Duration {
 func (s *supervisor) killAt() time.Duration {
 	fittingGrace := min(s.spec.Grace, s.validUntil-s.phaseBegan)
 	margin := max(s.spec.KillMargin, fittingGrace/10)
-	return min(s.phaseBegan+s.spec.Grace, s.validUntil-margin)
+	return min(s.phaseBegan+s.currentGrace(), s.validUntil-margin)
 }
 
 // nextDeadline returns when enterDuePhaseAndSignal must run again even if no event arrives.

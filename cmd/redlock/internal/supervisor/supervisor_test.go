@@ -69,6 +69,8 @@ func (f *fixture) Poll() proctree.State {
 	return f.state
 }
 
+func (f *fixture) PIDs() []int { return []int{11, 12, 13, 14, 15, 16, 17} }
+
 func (f *fixture) Signal(n syscall.Signal, parts proctree.Part) {
 	if n == syscall.SIGCONT || parts == 0 {
 		return
