@@ -185,6 +185,9 @@ func (c *Command) lockOptions(waitBegan time.Time, extra []redlock.LockOption) [
 	if c.Wait != nil {
 		opts = append(opts, redlock.Wait(max(0, *c.Wait-time.Since(waitBegan))))
 	}
+	if c.Fair {
+		opts = append(opts, redlock.Fair())
+	}
 	return append(opts, extra...)
 }
 

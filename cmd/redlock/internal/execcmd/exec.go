@@ -77,6 +77,9 @@ func (c *Command) acquireRunAndRelease(streams cli.Streams, received chan os.Sig
 		return c.reportNotAcquired(streams, nil, err)
 	}
 	defer lockers.Close()
+	if err := c.checkFairNamesShareGroup(); err != nil {
+		return c.reportNotAcquired(streams, lockers, err)
+	}
 
 	printer := newNoticePrinter(streams.Stderr)
 	if c.Verbose || display.IsTerminal(streams.Stderr) && !c.Quiet {

@@ -1,6 +1,7 @@
 package execcmd
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"os"
@@ -21,6 +22,7 @@ type Command struct {
 	Wait             *time.Duration `placeholder:"DUR" xor:"wait" group:"Wait" help:"Maximum time to wait for the lock (default: no limit). In all duration flags, a number without a unit means seconds."`
 	Try              bool           `xor:"wait" group:"Wait" help:"Exit instead of waiting if the lock is held."`
 	WaitForNodes     *time.Duration `placeholder:"DUR" group:"Wait" help:"Maximum time that --try waits when a quorum is unavailable for any reason, or 0 to disable waiting (default: wait only for a quarantine to finish)."`
+	Fair             bool           `group:"Wait" help:"Wait in arrival order. With several names, reserve each lock as it becomes free, so that later jobs cannot starve this one."`
 	Shared           bool           `xor:"kind" group:"Lock" help:"Acquire a shared lock, which allows other shared holders but no exclusive holder."`
 	Permits          *int           `xor:"kind" placeholder:"N" group:"Lock" help:"Acquire one permit of a semaphore that has N permits."`
 	ConflictExitCode uint8          `short:"E" default:"75" placeholder:"N" group:"Wait" help:"Exit status if another client holds the lock (default: ${default})."`
@@ -86,9 +88,23 @@ func (c *Command) Validate() error {
 	mistakes.AddIf(c.WaitForNodes != nil && *c.WaitForNodes < 0, "--wait-for-nodes %s: must not be negative", c.WaitForNodes)
 	mistakes.AddIf(c.WaitForNodes != nil && !c.Try, "--wait-for-nodes requires --try; without --try, "+
 		"exec already waits for a quorum")
+	mistakes.AddIf(c.Fair && c.Try, "--fair cannot be combined with --try, which does not wait in the queue; "+
+		"use --wait to limit the wait")
+	mistakes.AddIf(c.Fair && c.Shared && len(c.Names) > 1, "--fair with --shared requires exactly one --name, "+
+		"because exec waits for only one shared lock at a time")
 	mistakes.AddIf(c.Grace != nil && (*c.Grace < 0 || *c.Grace > c.TTL/2),
 		"--grace %s: must be from 0s to half of the %s TTL", c.Grace, c.TTL)
 	return mistakes.Err()
+}
+
+// checkFairNamesShareGroup returns a usage error if --fair cannot keep its promise because of ?groups=. The library's
+// error for this case speaks of Lockers, which the user of the command does not know.
+func (c *Command) checkFairNamesShareGroup() error {
+	if !c.Fair || len(c.FleetsOf(c.Names...)) == 1 {
+		return nil
+	}
+	return errs.Config([]error{errors.New("--fair cannot be used with these names: ?groups= assigns them to " +
+		"different groups, and exec waits in only one group at a time")})
 }
 
 // checkNameLimits returns an error if there are too many names, or if they are too long together.
