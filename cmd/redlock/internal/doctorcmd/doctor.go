@@ -9,6 +9,9 @@
 // A voter is a hash slot of a Redis Cluster that acts as a node. It is probed on the master that owns the slot.
 // probeClusters also probes the cluster's other servers, because the slot may move to any of them.
 //
+// The report never suggests "redlock init --force". That step is safe only if no lock is held, and the nodes that need
+// it may have forgotten exactly the locks that are.
+//
 // With best effort the first step acquires and releases locks on random names instead, and most checks do not apply.
 package doctorcmd
 

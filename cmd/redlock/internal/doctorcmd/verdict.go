@@ -128,27 +128,26 @@ func (r *fleetReport) verdictOfNewFleet(fleet []*nodeReport) (verdict, string) {
 		return verdictDegraded, fmt.Sprintf("%s uninitialized, and problems were found. Fix the "+
 			"problems before acquiring the first lock", allNodesAre)
 	}
-	return verdictNew, fmt.Sprintf("%s new or %s. The first lock will be delayed "+
-		"by a quarantine of at least %v. If no client holds a lock, run %s to skip the quarantine",
-		allNodesAre, haveLostData, shortestFirstQuarantine(fleet), r.initCommandFor(fleet))
+	summary := fmt.Sprintf("%s new or %s. The first lock will be delayed by a quarantine of at least %v",
+		allNodesAre, haveLostData, shortestFirstQuarantine(fleet))
+	if slices.ContainsFunc(fleet, func(n *nodeReport) bool { return n.needsForcedInit }) {
+		return verdictNew, summary
+	}
+	// Without the prefix, init would mistake all other keys for locks.
+	initCommand := r.initCommand() + keyspace.PrefixFlag(r.keyPrefix)
+	return verdictNew, fmt.Sprintf("%s. If no client holds a lock, run %s to skip the quarantine", summary, initCommand)
 }
 
 // describeWaitForQuorum explains verdictWaiting: what must happen before the fleet has a quorum.
 func (r *fleetReport) describeWaitForQuorum(fleet []*nodeReport, counted outcome) string {
 	votes := counted.describeVotes(len(fleet))
-	advice := ""
-	hasLongLock := slices.ContainsFunc(fleet, func(n *nodeReport) bool { return n.Epoch != nil && n.Epoch.holdsLongLocks })
-	if countNodes(fleet, stateQuarantined, stateNew, stateRestarted) == len(fleet) && !hasLongLock {
-		advice = fmt.Sprintf(". If no client holds a lock and no master has just failed over, "+
-			"run %s --force to skip the quarantine", r.initCommand())
-	}
 	if wait, known := timeUntilVotesReturn(fleet, counted.Majority-counted.Voting); known {
 		length := display.Duration(wait)
 		if r.hasVoters() {
 			length += " at most" // A roll call may end the failover lag early (docs/internals/rules.md#roll-call).
 		}
 		return fmt.Sprintf("locks cannot be acquired for another %s because nodes are quarantined "+
-			"(%s)%s", length, votes, advice)
+			"(%s)", length, votes)
 	}
 	if slices.ContainsFunc(fleet, func(n *nodeReport) bool { return n.State != stateVoting && r.longLockWaitOf(n) > 0 }) {
 		return fmt.Sprintf("locks cannot be acquired until all nodes respond or "+
@@ -159,7 +158,7 @@ func (r *fleetReport) describeWaitForQuorum(fleet []*nodeReport, counted outcome
 			"any quarantines have ended (%s)", votes)
 	}
 	return fmt.Sprintf("locks cannot be acquired until the nodes complete a quarantine, "+
-		"which starts with the next lock request (%s)%s", votes, advice)
+		"which starts with the next lock request (%s)", votes)
 }
 
 // shortestFirstQuarantine returns how long the first lock waits on new nodes. It leaves out the lag of voters, which a
@@ -167,15 +166,6 @@ func (r *fleetReport) describeWaitForQuorum(fleet []*nodeReport, counted outcome
 func shortestFirstQuarantine(fleet []*nodeReport) time.Duration {
 	masters := slices.DeleteFunc(slices.Clone(fleet), func(n *nodeReport) bool { return n.Voter != nil })
 	return connect.DefaultMaxTTL + longestLagOf(masters)
-}
-
-// initCommandFor returns the command that lets a fleet without epochs vote. Nodes with signs of use need --force.
-func (r *fleetReport) initCommandFor(fleet []*nodeReport) string {
-	if slices.ContainsFunc(fleet, func(n *nodeReport) bool { return n.needsForcedInit }) {
-		return r.initCommand() + " --force"
-	}
-	// Without the prefix, init would mistake all other keys for locks.
-	return r.initCommand() + keyspace.PrefixFlag(r.keyPrefix)
 }
 
 // timeUntilVotesReturn returns how long it takes until missingVotes nodes have left quarantine. It returns false if

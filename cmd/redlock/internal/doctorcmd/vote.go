@@ -135,10 +135,8 @@ func (r *fleetReport) checkQuarantine(n *nodeReport) nodeState {
 	case epoch.awaitsUnresponsiveNode && epoch.timeSinceQuarantineEnded < 0:
 		r.addFinding(warning, n, "the node is quarantined and will not vote for up to %s, because it "+noCopyOfLongLocks, left)
 	case epoch.awaitsUnresponsiveNode:
-		r.addFinding(warning, n, "the quarantine has ended, but the node "+noCopyOfLongLocks+". Alternatively, if no "+
-			"client holds a lock with a TTL above the MaxTTL, run redlock init%s --force. Otherwise, this node "+
-			"resumes voting in %s, when the long locks are certain to have expired",
-			r.namespace.Flag(), left)
+		r.addFinding(warning, n, "the quarantine has ended, but the node "+noCopyOfLongLocks+". Otherwise, this "+
+			"node resumes voting in %s, when the long locks are certain to have expired", left)
 	case errors.Is(n.vote.Abstention, nodeerror.QuarantineAfterEviction(n.vote.QuarantineLeft)):
 		r.addFinding(warning, n, "quarantined for another %s, or longer if more keys are evicted. The node may have "+
 			"lost locks because it has evicted keys or had eviction enabled", left)
