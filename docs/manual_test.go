@@ -19,3 +19,12 @@ func TestExcerptsAreTested(t *testing.T) {
 		}
 	}
 }
+
+// systemd expands "%" in a unit, so it drops an address with a percent-encoded password and prints it in the journal.
+func TestSystemdUnitsContainNoAddresses(t *testing.T) {
+	for _, unit := range mustFindCodeBlocks(t, "ini") {
+		if strings.Contains(unit.text, "[Service]") && strings.Contains(unit.text, "redis://") {
+			t.Errorf("%s: the unit must read its addresses from an EnvironmentFile", unit.position)
+		}
+	}
+}
