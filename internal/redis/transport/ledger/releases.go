@@ -31,8 +31,8 @@ type Outcome struct {
 	Vote quorum.Vote
 	// IsLate is true if the server has confirmed a release that was already pending, or is no longer awaited.
 	IsLate bool
-	// MayHaveDeleted is true if this attempt or an earlier one may have deleted the value. If a failover could undo the
-	// deletion, the caller should pass the attempt to [Ledger.Remember].
+	// MayHaveDeleted is true if this attempt, an earlier one or a replacement may have deleted the value. If a failover
+	// could undo the deletion, the caller should pass the attempt to [Ledger.Remember].
 	MayHaveDeleted bool
 	// RetryAt is the time at which to call [Ledger.StartDue]. It is zero if no retry was scheduled.
 	RetryAt time.Time
@@ -74,7 +74,8 @@ func (l *Ledger[C]) Answered(attempt Attempt, reply *protocol.Reply, isPermanent
 	acquire := l.unconfirmed[req.Value]
 	// While the acquire is unanswered, the release stays pending anyway.
 	mayHaveDeletedEarlier := reply.Vote == quorum.Refused && hasFailedBefore && acquire == nil
-	outcome.MayHaveDeleted = reply.Vote == quorum.Granted || mayHaveDeletedEarlier
+	wasReplaced := reply.Vote == quorum.Refused && protocol.HasReplacedValue(req)
+	outcome.MayHaveDeleted = reply.Vote == quorum.Granted || mayHaveDeletedEarlier || wasReplaced
 	needsRetry := false
 	switch {
 	case reply.Vote == quorum.Unknown:

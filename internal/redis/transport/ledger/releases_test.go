@@ -144,3 +144,11 @@ func TestFullLedgerAcceptsOnlyReleasesOfLongLocks(t *testing.T) {
 	require.Equal(t, "release of a long lock", l.Failed(long, start).Abandoned, nil)
 	require.Equal(t, "pending releases", l.ReleaseCount(), MaxPending+1)
 }
+
+// A replica that has missed the replacement still has the value, so the release must be remembered for a failover.
+func TestReplacedValueCountsAsDeleted(t *testing.T) {
+	attempt := releaseOf("a")
+	protocol.MarkValueAsReplaced(attempt.Req)
+	outcome := New[call]().Answered(attempt, notFound, false /* isPermanent */, start)
+	require.Equal(t, "outcome", outcome, Outcome{Vote: quorum.Refused, MayHaveDeleted: true})
+}
