@@ -2,7 +2,6 @@ package acquire
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"github.com/quorumlock/redlock/internal/locker/broadcast"
@@ -43,8 +42,7 @@ func (a *Acquirer) Resume(ctx context.Context, name, value string, options setti
 
 	// This comes last, because ctx may be derived from the context of the old lock.
 	if old := a.Held.Find(value); old != nil {
-		old.Lose(errors.New("the lock was taken over by Resume"))
-		go old.ReleaseByValue(context.Background()) // Otherwise Close would wait for its Unlock.
+		old.YieldToResume()
 	}
 	return handle, nil
 }

@@ -71,6 +71,12 @@ type Claim struct {
 	// Downgrade.
 	replacedWriterClaim *Claim
 
+	// mayBeReplaced is true for a writer's value from the start of a Downgrade until that succeeds.
+	mayBeReplaced bool
+
+	// predecessors has the earlier values of the held lock: at most one from a Resume, and one from a Downgrade.
+	predecessors []predecessor
+
 	// releaseBlockers counts the reasons for which the release must not be sent yet. See delayReleaseLocked.
 	releaseBlockers int
 
@@ -171,6 +177,7 @@ func (c *Claim) Gone() <-chan struct{} { return c.releaseFinished }
 // Downgrade is complete.
 func (c *Claim) BecomeLockLocked() {
 	c.becameLock = true
+	c.recordPredecessorsLocked()
 	c.replacedWriterClaim = nil
 }
 

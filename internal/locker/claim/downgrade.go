@@ -25,6 +25,7 @@ func (c *Claim) NewDowngradeLocked(ttl time.Duration, start time.Time) *Bid {
 		return nil
 	}
 	reader.replacedWriterClaim = c
+	c.mayBeReplaced = true
 	// A ForceUnlock may delete either value, so the nodes' messages about both are collected in one place.
 	reader.inbox = c.inbox
 	if reader.inbox != nil {

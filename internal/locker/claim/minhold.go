@@ -65,6 +65,18 @@ func NewMinHoldLocked(remaining time.Duration, claims ...*Claim) *MinHold {
 // MinHold returns the MinHold of a claim that is being released, or nil if it leaves no placeholder.
 func (c *Claim) MinHold() *MinHold { return c.minHold }
 
+// expireRequest returns the request that takes the place of a plain release, and leaves a placeholder.
+func (m *MinHold) expireRequest(release protocol.Release) node.Request {
+	expire := protocol.Expire{
+		Key:            release.Key,
+		Value:          release.Value,
+		RepeatFor:      release.RepeatFor,
+		Placeholder:    PlaceholderValue(release.Value),
+		PlaceholderTTL: m.placeholderTTL,
+	}
+	return expire.Request()
+}
+
 // repeatedExpireLocked returns the request that repeats the release of a claim with a MinHold. It keeps the name taken
 // only for the time that remains. It is a plain release if none does, or if the MinHold was withdrawn.
 func (c *Claim) repeatedExpireLocked() node.Request {
@@ -113,12 +125,15 @@ func (m *MinHold) Withdraw() {
 	for _, c := range m.claims {
 		c.mu.Lock()
 		m.placeholderDeletionBegun = true
+		sent := append(c.predecessorReleasesLocked(), c.releaseBroadcast.Request)
 		c.mu.Unlock()
 		group := c.registry.group
-		original := protocol.ExpireOf(&c.releaseBroadcast.Request)
-		ofValue := protocol.Release{Key: c.Key(), Value: c.Value(), RepeatFor: original.RepeatFor}
-		ofPlaceholder := protocol.Release{Key: c.Key(), Value: original.Placeholder, RepeatFor: max(original.RepeatFor, m.placeholderTTL)}
-		releases = append(releases, group.NewGather(ofValue.Request()), group.NewGather(ofPlaceholder.Request()))
+		for _, req := range sent {
+			original := protocol.ExpireOf(&req)
+			ofValue := protocol.Release{Key: c.Key(), Value: original.Value, RepeatFor: original.RepeatFor}
+			ofPlaceholder := protocol.Release{Key: c.Key(), Value: original.Placeholder, RepeatFor: max(original.RepeatFor, m.placeholderTTL)}
+			releases = append(releases, group.NewGather(ofValue.Request()), group.NewGather(ofPlaceholder.Request()))
+		}
 	}
 	for _, release := range releases {
 		release.Send()

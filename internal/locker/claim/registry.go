@@ -14,7 +14,7 @@
 //     with WithRevocation, it starts before the lock is held.
 //  4. [Claim.Release] deletes the value from every node that may store it, or hands the key off to a waiter
 //     (release.go). During a MinHold it replaces the value with a placeholder, which has no holder and expires with the
-//     MinHold (minhold.go). outcome.go evaluates the replies.
+//     MinHold (minhold.go). outcome.go evaluates the replies. The lock's earlier values are released too (predecessors.go).
 //  5. If the release fails on so many nodes that the lock stays unavailable, the Registry tracks the release as "owed"
 //     until they confirm it (owed.go).
 //

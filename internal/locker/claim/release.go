@@ -64,14 +64,7 @@ func (c *Claim) Release(successor *Successor) {
 func (c *Claim) releaseRequestLocked(successor *Successor) node.Request {
 	release := protocol.Release{Key: c.Key(), Value: c.Value(), RepeatFor: c.longestTTLLocked()}
 	if c.minHold != nil {
-		expire := protocol.Expire{
-			Key:            release.Key,
-			Value:          release.Value,
-			RepeatFor:      release.RepeatFor,
-			Placeholder:    PlaceholderValue(c.Value()),
-			PlaceholderTTL: c.minHold.placeholderTTL,
-		}
-		return expire.Request()
+		return c.minHold.expireRequest(release)
 	}
 	if successor != nil {
 		return c.registry.HandoffRequest(release, *successor)
@@ -91,6 +84,9 @@ func (c *Claim) prepareReleaseLocked(successor *Successor) {
 	req := c.withPreparedArguments(c.releaseRequestLocked(successor))
 	if c.isStored {
 		protocol.MarkTTLAsUnknown(&req)
+	}
+	if c.mayBeReplaced {
+		protocol.MarkValueAsReplaced(&req)
 	}
 	group := c.registry.group
 	c.releaseBroadcast = group.New(req, group.Clock.Now(), c.mu)
@@ -134,7 +130,9 @@ func (c *Claim) endReleaseDelay() {
 			known[i] = quorum.Refused
 		}
 	}
+	predecessorReleases := c.predecessorReleasesLocked()
 	c.mu.Unlock()
+	c.registry.sendToAllNodes(predecessorReleases)
 	c.releaseBroadcast.Dispatch(releaseHandler{claim: c}, known, quorum.Bid{})
 
 	c.mu.Lock()

@@ -18,7 +18,7 @@ import (
 // ReleaseStored releases a stored value, and returns the error for the user.
 func (r *Registry) ReleaseStored(ctx context.Context, key, value string) error {
 	// The key may live longer than this. But the caller can repeat a release that fails, since it has the value.
-	c := r.beginStoredRelease(key, value, max(r.group.Settings.TTL, r.group.MaxTTL()))
+	c := r.beginStoredRelease(key, value, max(r.group.Settings.TTL, r.group.MaxTTL()), nil)
 	if c == nil {
 		return errs.ErrClosed
 	}
@@ -30,17 +30,19 @@ func (r *Registry) ReleaseStored(ctx context.Context, key, value string) error {
 func (c *Claim) ReleaseDetached(ctx context.Context) {
 	c.mu.Lock()
 	repeatFor := max(c.longestTTLLocked(), c.registry.group.MaxTTL())
+	predecessors := c.predecessors
 	c.mu.Unlock()
-	if stored := c.registry.beginStoredRelease(c.Key(), c.Value(), repeatFor); stored != nil {
+	if stored := c.registry.beginStoredRelease(c.Key(), c.Value(), repeatFor, predecessors); stored != nil {
 		stored.AwaitReleaseDecision(ctx)
 	}
 }
 
 // beginStoredRelease sends the release of a stored value, for which the caller must then wait. It returns nil
 // if the Locker is closed.
-func (r *Registry) beginStoredRelease(key, value string, repeatFor time.Duration) *Claim {
+func (r *Registry) beginStoredRelease(key, value string, repeatFor time.Duration, predecessors []predecessor) *Claim {
 	c := r.New(protocol.Release{Key: key, Value: value, RepeatFor: repeatFor}.Request(), new(sync.Mutex))
 	c.isStored = true
+	c.predecessors = predecessors
 	// As for any lock, a node that may never have had the value must not keep the release from succeeding.
 	c.becameLock = true
 	c.isReleaseAwaited = true

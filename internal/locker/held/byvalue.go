@@ -2,6 +2,7 @@ package held
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/quorumlock/redlock/internal/locker/errs"
@@ -36,6 +37,16 @@ func (l *Lock) ReleaseByValue(ctx context.Context) error {
 	}
 	l.releaseKeys()
 	return h.AwaitUnlock(ctx, began)
+}
+
+// YieldToResume ends a lock that a Resume of the same Locker has taken over. Its earlier values are not released, because
+// after a failover they may be all that protects the new holder.
+func (l *Lock) YieldToResume() {
+	l.mu.Lock()
+	l.claim.ForgetPredecessorsLocked()
+	l.mu.Unlock()
+	l.Lose(errors.New("the lock was taken over by Resume"))
+	go l.ReleaseByValue(context.Background()) // Otherwise Close would wait for its Unlock.
 }
 
 // ExtendByValue extends the lock by ttl, and returns its Until. Unlike ExtendFor, it gives up after one failed round.
