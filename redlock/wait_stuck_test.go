@@ -115,22 +115,84 @@ func TestEachStuckHolderIsLoggedOnce(t *testing.T) {
 	})
 }
 
-// The time counts for as long as any call waits.
-func TestShortCallsLogAStuckHolderOnlyIfTheyOverlap(t *testing.T) {
-	slowtest.SkipUnlessEnabled(t)
-	recordsByInterval := map[time.Duration]int{4 * sec: 1, 6 * sec: 0}
-	for interval, records := range recordsByInterval {
-		forEachCase(t, embeddedNodes(3), waysToWait, func(holder *client, wrap nodeWrapper) {
+func TestShortCallsLogAStuckHolderUnlessTheyDoNotWait(t *testing.T) {
+	for wait, records := range map[time.Duration]int{sec: 1, 0: 0} {
+		forEachCase(t, modelNodes(3), waysToWait, func(holder *client, wrap nodeWrapper) {
 			held := holder.mustLock(holder.Lock(background, "stock"))
 			c, closeAndReadLog := holder.newLoggingWaiter(wrap)
-			for range 10 {
-				c.startWaiting("stock", 5*sec)
-				time.Sleep(interval)
+			for range 4 {
+				c.waitInVain("stock", wait)
+				time.Sleep(12 * sec)
 			}
 			c.assertOccurs(closeAndReadLog(), stuckMessage, records)
 			holder.unlock(held)
 		})
 	}
+}
+
+// Each writer makes a reader wait, which then joins the forgotten reader.
+func TestShortCallsLogAForgottenReader(t *testing.T) {
+	modelNodes(1).run(t, func(other *client) {
+		forgotten := other.mustLock(other.RLock(background, "stock", redlock.Meta("forgotten")))
+		c, closeAndReadLog := other.newLoggingWaiter(withQueues)
+		for range 4 {
+			writer := c.startWaiting("stock", sec)
+			time.Sleep(sec / 2)
+			c.assertNoError(c.RDo(background, "stock", doNothing))
+			c.assertErrorIs(writer(), redlock.ErrHeld)
+			time.Sleep(30 * sec)
+		}
+		c.assertEqual("log", withoutTimes(closeAndReadLog()), stuckRecord("stock", "forgotten", false))
+		other.unlock(forgotten)
+	})
+}
+
+func TestHoldersThatWaitForASecondPermitAreLogged(t *testing.T) {
+	forEachCase(t, modelNodes(3), waysToWait, func(other *client, wrap nodeWrapper) {
+		c, closeAndReadLog := other.newLoggingWaiter(wrap)
+		theirs := other.mustLock(other.Semaphore("pool", 2).Acquire(background))
+		pool := c.Semaphore("pool", 2)
+		nested := func(ctx context.Context, _ *redlock.Lock) error {
+			return pool.Do(ctx, doNothing, redlock.Wait(100*sec))
+		}
+		c.assertErrorIs(pool.Do(background, nested, redlock.Meta("handler")), redlock.ErrHeld)
+		log := regexp.MustCompile(`permit:\d`).ReplaceAllString(withoutTimes(closeAndReadLog()), "permit:N")
+		c.assertEqual("log", log, stuckRecord("pool:{pool}:permit:N", "handler", true))
+		other.unlock(theirs)
+	})
+}
+
+func TestShortCallsLogAForgottenPermit(t *testing.T) {
+	modelNodes(1).run(t, func(other *client) {
+		forgotten := other.mustLock(other.Semaphore("pool", 1).Acquire(background, redlock.Meta("forgotten")))
+		c, closeAndReadLog := other.newLoggingWaiter(withQueues)
+		for range 4 {
+			c.assertErrorIs(c.Semaphore("pool", 1).Do(background, doNothing, redlock.Wait(sec)), redlock.ErrHeld)
+			time.Sleep(30 * sec)
+		}
+		c.assertEqual("log", withoutTimes(closeAndReadLog()), stuckRecord("pool:{pool}:permit:0", "forgotten", false))
+		other.unlock(forgotten)
+	})
+}
+
+func TestLongHoldIsNotLoggedWhileOtherPermitsChangeHands(t *testing.T) {
+	modelNodes(1).run(t, func(other *client) {
+		pool := other.Semaphore("pool", 2)
+		long := other.mustLock(pool.Acquire(background))
+		work := func(context.Context, *redlock.Lock) error {
+			time.Sleep(20 * sec)
+			return nil
+		}
+		for range 5 {
+			startCall(func(ctx context.Context) error { return pool.Do(ctx, work, redlock.Fair()) })
+			time.Sleep(100 * ms)
+		}
+		c, closeAndReadLog := other.newLoggingWaiter(withQueues)
+		c.assertNoError(c.Semaphore("pool", 2).Do(background, doNothing, redlock.Fair()))
+		c.assertEqual("inspections", c.broadcastCount(node.Inspect), 6)
+		c.assertEqual("log", closeAndReadLog(), "")
+		other.unlock(long)
+	})
 }
 
 // Three holders with the same Meta take turns of 20 s. The nodes show the same key for all shared locks.

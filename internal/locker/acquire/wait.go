@@ -21,12 +21,12 @@ const maxConcurrentPermitSearches = 8
 //   - ErrWaitOver, if the Wait runs out;
 //   - ErrClosed, if the Locker is closed;
 //   - the Refusal of the last attempt, if a retry cannot succeed, or FailOnNoQuorum forbids it.
-func (c *call) wait(attempt func() error) error {
+func (c *call) wait(attempt func() error) (err error) {
 	defer c.releaseSubscriptions()
 	if c.options.IsTry() {
 		return c.waitForNodes(attempt)
 	}
-	defer c.unwatchHolders()
+	defer func() { c.unwatchHolders(err == nil) }()
 	c.admissionLane = admission.LaneWaiters
 	if c.shouldQueueFirst() {
 		if done, err := c.waitInQueues(attempt); done {

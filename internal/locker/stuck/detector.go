@@ -2,8 +2,8 @@
 // error, because the lock is still renewed.
 //
 // The [Detector] reads the replies that waiting calls receive anyway (detector.go), and has no influence on those
-// calls. It sends requests of its own only to identify the readers of a shared lock (readers.go). Each holder is logged
-// once (log.go).
+// calls. It remembers holders between calls (watches.go). It sends requests of its own only to identify the holders of a
+// shared lock (readers.go) or a semaphore (permits.go). Each holder is logged once (log.go).
 package stuck
 
 import (
@@ -26,26 +26,10 @@ type Detector struct {
 	group *broadcast.Group
 	log   holderLog
 
-	mu         sync.Mutex
+	mu sync.Mutex
+	// watchByKey has the keys that calls are waiting for, and idle has those that calls have given up on.
 	watchByKey map[string]*watch
-}
-
-// watch is the state of one lock while calls wait for it.
-type watch struct {
-	callCount       int
-	sightingsByNode []sighting
-
-	// checkedAt is when a holder was last passed to the log, or the readers were last inspected.
-	checkedAt time.Time
-
-	// readers is the result of the last inspection of a shared lock.
-	readers []string
-}
-
-// sighting is the value of a lock's key that a node has shown in every reply since some time.
-type sighting struct {
-	value string
-	since time.Time
+	idle       idleWatches
 }
 
 // NewDetector creates the Detector for the Locker with the given ID.
@@ -63,24 +47,42 @@ func (d *Detector) HasLogger() bool {
 	return d.group.Settings.Events.Logger.Handler() != slog.DiscardHandler
 }
 
-// Watch records that a call waits for the lock with the given key, until Unwatch.
+func (d *Detector) logsInfo() bool {
+	return d.group.Settings.Events.Logger.Enabled(context.Background(), slog.LevelInfo)
+}
+
+// Watch records that a call waits for the lock or semaphore with the given key, until Unwatch.
 func (d *Detector) Watch(key string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.watchByKey[key] == nil {
-		d.watchByKey[key] = &watch{sightingsByNode: make([]sighting, d.group.Size())}
+	w := d.watchByKey[key]
+	if w == nil {
+		w = d.idle.take(key)
 	}
-	d.watchByKey[key].callCount++
+	if w == nil {
+		w = &watch{sightingsByNode: make([]sighting, d.group.Size())}
+	}
+	d.watchByKey[key] = w
+	w.addCall(d.group.Clock.Now())
 }
 
-// Unwatch records that a call has stopped waiting.
-func (d *Detector) Unwatch(key string) {
+// Unwatch records that a call has stopped waiting. holderHasLeft is true if the call's success shows that the key is not
+// stuck. Such a key is forgotten, so that healthy contention does not push a stuck key out of the memory.
+func (d *Detector) Unwatch(key string, holderHasLeft bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	w := d.watchByKey[key]
-	w.callCount--
-	if w.callCount == 0 {
-		delete(d.watchByKey, key)
+	if holderHasLeft {
+		clear(w.sightingsByNode)
+		w.inspectedHolders = nil
+	}
+	w.waitingCalls--
+	if w.waitingCalls > 0 {
+		return
+	}
+	delete(d.watchByKey, key)
+	if !holderHasLeft {
+		d.idle.put(key, w)
 	}
 }
 
@@ -91,7 +93,7 @@ func (d *Detector) Observe(key string, i int, reply *node.Reply) {
 		value = "" // A data key has its own warning.
 	}
 	w := d.record(key, i, value)
-	if w == nil || !d.group.Settings.Events.Logger.Enabled(context.Background(), slog.LevelInfo) {
+	if w == nil || !d.logsInfo() {
 		return
 	}
 	if protocol.IsReadersMarker(value) {
@@ -111,17 +113,26 @@ func (d *Detector) record(key string, i int, value string) *watch {
 		return nil
 	}
 	now := d.group.Clock.Now()
-	if w.sightingsByNode[i].value != value {
-		w.sightingsByNode[i] = sighting{value: value, since: now}
-	}
-	if value == "" || now.Sub(w.sightingsByNode[i].since) < threshold || now.Sub(w.checkedAt) < threshold {
+	valueHash := hashOf(value)
+	w.recordSighting(i, valueHash, now)
+	if now.Sub(w.checkedAt) < threshold || !w.hasBlockedCalls(i, value, now) {
 		return nil
 	}
-	// A key that was left behind on a few nodes blocks nobody, because the other nodes can grant the lock.
-	lacksValue := func(s *sighting) bool { return s.value != value }
+	// A key that was left behind on a few nodes blocks nobody, because the other nodes can grant the lock. A reply to
+	// an earlier call does not count, because the node may have released the key since.
+	lacksValue := func(s *sighting) bool { return s.value != valueHash || s.latestAt.Before(w.waitingSince) }
 	if broadcast.IsMajority(w.sightingsByNode, lacksValue) {
 		return nil
 	}
 	w.checkedAt = now
 	return w
+}
+
+// replaceInspectedHolders stores the result of an inspection, and returns that of the previous one.
+func (d *Detector) replaceInspectedHolders(w *watch, holders []string) (previous []hash) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	previous = w.inspectedHolders
+	w.inspectedHolders = hashesOf(holders)
+	return previous
 }

@@ -1,9 +1,9 @@
 package stuck
 
 import (
-	"hash/maphash"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/quorumlock/redlock/internal/locker/broadcast"
 	"github.com/quorumlock/redlock/internal/locker/claim"
@@ -16,9 +16,11 @@ const (
 
 	// maxRememberedHolders limits the memory. A holder that is dropped from the list may be logged again.
 	maxRememberedHolders = 1000
-)
 
-var hashSeed = maphash.MakeSeed()
+	// maxRecordsPerMinute keeps long work on many locks from filling the log. A holder that is left out is logged later
+	// if it still blocks calls.
+	maxRecordsPerMinute = 10
+)
 
 // holderLog logs each holder once.
 type holderLog struct {
@@ -26,33 +28,43 @@ type holderLog struct {
 	lockerID string
 
 	mu sync.Mutex
-	// logged lists the holders, the oldest first. It stores hashes because a key can be 64 KiB long.
-	logged []uint64
+	// logged lists the holders, the oldest first.
+	logged []hash
+	// recordsInMinute counts the records since minuteBeganAt.
+	recordsInMinute int
+	minuteBeganAt   time.Time
 }
 
 // logHolder logs the holder with the given value. The value itself is left out, because it can release the lock.
 func (l *holderLog) logHolder(key, value string) {
-	if isNew := l.remember(key, value); !isNew {
+	if !l.admit(hashOf([2]string{key, value})) {
 		return
 	}
 	l.group.Settings.Events.Logger.Info(message,
 		"name", l.group.Settings.Keys.Name(key),
 		"holder", claim.MetaOf(value),
-		"held_by_this_locker", protocol.LockerIDOf(value) == l.lockerID,
+		"held_by_this_locker", l.isOwn(value),
 		"help", helpURL)
 }
 
-// remember records a holder, and reports false if it was recorded before.
-func (l *holderLog) remember(key, value string) (isNew bool) {
-	hash := maphash.Comparable(hashSeed, [2]string{key, value})
+// isOwn reports whether a value belongs to this Locker.
+func (l *holderLog) isOwn(value string) bool { return protocol.LockerIDOf(value) == l.lockerID }
+
+// admit reports whether a holder is to be logged now, and if so remembers it.
+func (l *holderLog) admit(holder hash) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if slices.Contains(l.logged, hash) {
+	if now := l.group.Clock.Now(); now.Sub(l.minuteBeganAt) >= time.Minute {
+		l.minuteBeganAt = now
+		l.recordsInMinute = 0
+	}
+	if l.recordsInMinute == maxRecordsPerMinute || slices.Contains(l.logged, holder) {
 		return false
 	}
+	l.recordsInMinute++
 	if len(l.logged) == maxRememberedHolders {
 		l.logged = l.logged[1:]
 	}
-	l.logged = append(l.logged, hash)
+	l.logged = append(l.logged, holder)
 	return true
 }

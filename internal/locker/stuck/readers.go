@@ -15,18 +15,14 @@ func (d *Detector) checkReaders(key string, w *watch) {
 		return // The Locker is closed.
 	}
 	current := tally.ReadersOnMajority()
-	d.mu.Lock()
-	previous := w.readers
-	w.readers = current
-	d.mu.Unlock()
+	previous := d.replaceInspectedHolders(w, current)
 
-	hasLeft := func(reader string) bool { return !slices.Contains(current, reader) }
-	remaining := slices.DeleteFunc(slices.Clone(previous), hasLeft)
+	isNew := func(reader string) bool { return !slices.Contains(previous, hashOf(reader)) }
+	remaining := slices.DeleteFunc(current, isNew)
 	if len(remaining) == 0 {
 		return
 	}
 	// A reader of this Locker is preferred, because it may be the caller that waits.
-	isOwn := func(reader string) bool { return protocol.LockerIDOf(reader) == d.log.lockerID }
-	index := max(slices.IndexFunc(remaining, isOwn), 0)
+	index := max(slices.IndexFunc(remaining, d.log.isOwn), 0)
 	d.log.logHolder(key, remaining[index])
 }

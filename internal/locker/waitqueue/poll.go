@@ -78,6 +78,9 @@ func (d *Driver) poll(topic waiting.Topic, admitted bool) {
 		if isLock && reply.Vote == quorum.Granted {
 			d.deps.Stuck.Observe(topic.Key, i, &reply)
 		}
+		if !isLock && reply.Vote == quorum.Granted {
+			d.deps.Stuck.ObserveSemaphore(topic.Key, topic.Slots, i)
+		}
 		if reply.Behind {
 			// The node must catch up with the others before it votes again. A request to acquire would start that,
 			// but none is sent while each holder hands the lock directly to the next.
