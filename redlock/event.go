@@ -113,7 +113,7 @@ const (
 	NodeSettled EventKind = event.NodeSettled
 )
 
-// Event describes Locker activity and is passed to the function registered with [WithObserver]. The documentation of
+// Event describes Locker activity and is passed to the functions registered with [WithObserver]. The documentation of
 // each [EventKind] lists the fields that are set. All other fields are zero. Events never contain secrets such as
 // passwords or lock values.
 type Event struct {
@@ -142,9 +142,6 @@ type Event struct {
 
 // adaptObserver converts a user's observer to one that takes the internal events.
 func adaptObserver(observer func(context.Context, Event)) func(context.Context, event.Event) {
-	if observer == nil {
-		return nil
-	}
 	return func(ctx context.Context, e event.Event) {
 		observer(ctx, Event{
 			Kind:     EventKind(e.Kind),

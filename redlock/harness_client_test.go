@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/locker/settings"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 )
@@ -28,7 +29,17 @@ func ctxWithValue(caller string) context.Context {
 }
 
 // withoutObserver turns off the recording and auditing of a Locker's events.
-var withoutObserver = redlock.WithObserver(nil)
+var withoutObserver = removeObservers[redlock.Option]()
+
+// removeObservers returns an option that undoes each earlier WithObserver. It is generic because the argument of an
+// option has a private type.
+func removeObservers[Option ~func(*Config), Config ~struct{ settings.Locker }]() Option {
+	return func(config *Config) {
+		changed := struct{ settings.Locker }(*config)
+		changed.Events.Observer = nil
+		*config = Config(changed)
+	}
+}
 
 func retryEvery(d time.Duration) redlock.Option {
 	return redlock.WithRetry(func(int) time.Duration { return d })
@@ -93,7 +104,7 @@ func (c *client) adopt(locker *redlock.Locker) *client {
 	return c
 }
 
-// withEventRecorder prepends an observer that audits and records every event. An observer in opts replaces it.
+// withEventRecorder prepends an observer that audits and records every event.
 func (c *client) withEventRecorder(opts []redlock.Option) []redlock.Option {
 	return append([]redlock.Option{redlock.WithObserver(func(_ context.Context, e redlock.Event) {
 		c.auditEvent(e)

@@ -10,7 +10,7 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/settings"
 )
 
-// Option configures a [Locker].
+// Option configures a [Locker]. If an option is given more than once, the last one applies, except for [WithObserver].
 type Option func(*config)
 
 // config is the struct that an Option modifies.
@@ -127,10 +127,17 @@ func WithBestEffort() Option {
 // WithObserver registers f to be called for each [Event]. f is called from multiple goroutines and must not block. By
 // default there is no observer.
 //
+// Each use of the option adds an observer, unless f is nil. For each event, the observers are called one after another,
+// in the order of the options. A panic in an observer is not recovered.
+//
 // The github.com/quorumlock/redlock/otel module converts events to OpenTelemetry metrics and spans, and
 // github.com/quorumlock/redlock/prometheus converts them to Prometheus metrics.
 func WithObserver(f func(context.Context, Event)) Option {
-	return func(c *config) { c.Events.Observer = adaptObserver(f) }
+	return func(c *config) {
+		if f != nil {
+			c.Events.AddObserver(adaptObserver(f))
+		}
+	}
 }
 
 // WithRevocation notifies holders immediately when their lock is removed by [Locker.ForceUnlock] or the
@@ -254,8 +261,8 @@ func WithNodeNames(names ...string) Option {
 //     logged once per key, for up to 100 keys.
 //
 // Info messages report that a node has recovered or caught up after its quarantine, or that an overload has cleared.
-// An Info message also gives the [Meta] of a holder that has kept calls waiting for 30 s, or 60 s if it is a reader.
-// This does not apply to semaphores or to the candidates in a leader election.
+// An Info message also gives the [Meta] of a holder that has kept calls waiting for 30 s, or 60 s if it holds a shared
+// lock or a permit. Calls that do not wait, such as TryLock, and the candidates in a leader election do not count.
 //
 // Debug messages report fencing token write-backs (see [TokenWrittenBack]) and failed renewals that will be retried.
 //

@@ -67,7 +67,7 @@ func NewID() uint64 { return lastID.Add(1) }
 
 // Emitter sends a Locker's events to the user's observer function and to the log.
 type Emitter struct {
-	// Observer is the function given to WithObserver, or nil.
+	// Observer calls the functions given to WithObserver. It is nil if there are none.
 	Observer func(context.Context, Event)
 
 	// Logger is the logger given to WithLogger, or one that discards everything.
@@ -75,6 +75,19 @@ type Emitter struct {
 
 	// log is set by LogInBackground.
 	log *backgroundLog
+}
+
+// AddObserver adds an observer, which gets each event after the earlier observers.
+func (m *Emitter) AddObserver(observer func(context.Context, Event)) {
+	earlier := m.Observer
+	if earlier == nil {
+		m.Observer = observer
+		return
+	}
+	m.Observer = func(ctx context.Context, e Event) {
+		earlier(ctx, e)
+		observer(ctx, e)
+	}
 }
 
 // Emit sends an event to the observer and to the log.

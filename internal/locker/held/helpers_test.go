@@ -14,6 +14,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/locker/bootclock"
 	"github.com/quorumlock/redlock/internal/locker/held"
+	"github.com/quorumlock/redlock/internal/locker/settings"
 	"github.com/quorumlock/redlock/internal/opaque"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/test/require"
@@ -119,6 +120,16 @@ func runWithLocker(t *testing.T, title string, test func(f *fixture), opts ...re
 			test(f)
 		})
 	})
+}
+
+// withoutObserver returns an option that removes the fixture's observer. It is generic because the argument of an option
+// has a private type.
+func withoutObserver[Option ~func(*Config), Config ~struct{ settings.Locker }]() Option {
+	return func(config *Config) {
+		changed := struct{ settings.Locker }(*config)
+		changed.Events.Observer = nil
+		*config = Config(changed)
+	}
 }
 
 func (f *fixture) closeAndRequireNoLeaks() {

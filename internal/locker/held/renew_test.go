@@ -31,7 +31,7 @@ func TestRenewalsAreRoundedDownSoThatLocksShareThem(t *testing.T) {
 }
 
 func TestOutageIsLoggedOnceForEachLock(t *testing.T) {
-	for title, opts := range map[string][]redlock.Option{"with an observer": nil, "without": {redlock.WithObserver(nil)}} {
+	for title, opts := range map[string][]redlock.Option{"with an observer": nil, "without": {withoutObserver[redlock.Option]()}} {
 		runWithLocker(t, title, func(f *fixture) {
 			f.mustLock("x")
 			for _, outageEnds := range []time.Duration{4 * sec, 8 * sec} {
