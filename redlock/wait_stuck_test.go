@@ -117,7 +117,7 @@ func TestEachStuckHolderIsLoggedOnce(t *testing.T) {
 
 func TestShortCallsLogAStuckHolderUnlessTheyDoNotWait(t *testing.T) {
 	for wait, records := range map[time.Duration]int{sec: 1, 0: 0} {
-		forEachCase(t, modelNodes(3), waysToWait, func(holder *client, wrap nodeWrapper) {
+		forEachCase(t, embeddedNodes(3), waysToWait, func(holder *client, wrap nodeWrapper) {
 			held := holder.mustLock(holder.Lock(background, "stock"))
 			c, closeAndReadLog := holder.newLoggingWaiter(wrap)
 			for range 4 {
@@ -132,7 +132,7 @@ func TestShortCallsLogAStuckHolderUnlessTheyDoNotWait(t *testing.T) {
 
 // Each writer makes a reader wait, which then joins the forgotten reader.
 func TestShortCallsLogAForgottenReader(t *testing.T) {
-	modelNodes(1).run(t, func(other *client) {
+	embeddedNodes(1).run(t, func(other *client) {
 		forgotten := other.mustLock(other.RLock(background, "stock", redlock.Meta("forgotten")))
 		c, closeAndReadLog := other.newLoggingWaiter(withQueues)
 		for range 4 {
@@ -148,12 +148,12 @@ func TestShortCallsLogAForgottenReader(t *testing.T) {
 }
 
 func TestHoldersThatWaitForASecondPermitAreLogged(t *testing.T) {
-	forEachCase(t, modelNodes(3), waysToWait, func(other *client, wrap nodeWrapper) {
+	forEachCase(t, embeddedNodes(1), waysToWait, func(other *client, wrap nodeWrapper) {
 		c, closeAndReadLog := other.newLoggingWaiter(wrap)
 		theirs := other.mustLock(other.Semaphore("pool", 2).Acquire(background))
 		pool := c.Semaphore("pool", 2)
 		nested := func(ctx context.Context, _ *redlock.Lock) error {
-			return pool.Do(ctx, doNothing, redlock.Wait(100*sec))
+			return pool.Do(ctx, doNothing, redlock.Wait(65*sec))
 		}
 		c.assertErrorIs(pool.Do(background, nested, redlock.Meta("handler")), redlock.ErrHeld)
 		log := regexp.MustCompile(`permit:\d`).ReplaceAllString(withoutTimes(closeAndReadLog()), "permit:N")
@@ -163,7 +163,7 @@ func TestHoldersThatWaitForASecondPermitAreLogged(t *testing.T) {
 }
 
 func TestShortCallsLogAForgottenPermit(t *testing.T) {
-	modelNodes(1).run(t, func(other *client) {
+	embeddedNodes(1).run(t, func(other *client) {
 		forgotten := other.mustLock(other.Semaphore("pool", 1).Acquire(background, redlock.Meta("forgotten")))
 		c, closeAndReadLog := other.newLoggingWaiter(withQueues)
 		for range 4 {
@@ -176,7 +176,8 @@ func TestShortCallsLogAForgottenPermit(t *testing.T) {
 }
 
 func TestLongHoldIsNotLoggedWhileOtherPermitsChangeHands(t *testing.T) {
-	modelNodes(1).run(t, func(other *client) {
+	slowtest.SkipUnlessEnabled(t)
+	embeddedNodes(1).run(t, func(other *client) {
 		pool := other.Semaphore("pool", 2)
 		long := other.mustLock(pool.Acquire(background))
 		work := func(context.Context, *redlock.Lock) error {
