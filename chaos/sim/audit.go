@@ -112,8 +112,8 @@ func mayUndoReleases(p fault.Plan) bool {
 }
 
 // mayReappearAfterReplacement reports whether a failover of a majority may have undone a Resume or Downgrade of a value.
-// Lockers do not release such a value on the new master, because it may be all that protects a detached lock. The caller
-// must hold w.mu.
+// A Locker releases such a value only together with the lock that replaced it, and not if that lock was detached. The
+// caller must hold w.mu.
 func (w *world) mayReappearAfterReplacement(value string) bool {
 	for _, f := range w.plan.Faults {
 		isFailover := f.Kind == fault.Failover || f.Kind == fault.EndpointFailover
