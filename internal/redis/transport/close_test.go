@@ -37,10 +37,10 @@ func TestClose(t *testing.T) {
 			f.run("await")
 			f.run("7x $op k $new -> unknown closed unsent after=0")
 			// Simulate timers that fired just before Close.
-			for _, timerFunc := range []func(){f.handleTimeout, f.probe, f.handleReleaseTimer, f.checkServerPeriodically} {
+			for _, timerFunc := range []func(){f.handleTimeout, func() { f.probe(f.ctx) }, f.handleReleaseTimer, f.checkServerPeriodically} {
 				timerFunc()
 			}
-			for _, timer := range []*time.Timer{f.deadlines.alarm.timer, f.releaseAlarm.timer, f.probeTimer} {
+			for _, timer := range []*time.Timer{f.deadlines.alarm.timer, f.releaseAlarm.timer, f.probeTimer, f.freezes.heartbeat.timer} {
 				require.Equal(f.t, name+": a timer is set", timer != nil && timer.Stop(), false)
 			}
 			for _, line := range []string{"delay 0", "continue", "mend", "restart", "sleep 5s"} {

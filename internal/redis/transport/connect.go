@@ -51,9 +51,19 @@ func (n *Node) newStallConnectContext() (context.Context, context.CancelFunc) {
 	return context.WithTimeout(n.deadlineOnlyCtx, n.facts.ConnectTimeout()+n.options.StallTimeout)
 }
 
-// connect makes the connection for the worker's batch. With a stall timeout, it tries again after each timeout until
-// the window is abandoned, because the client gives up on a dial much sooner.
+// connect makes the connection for the worker's batch.
 func (w *worker) connect() (*upstream.Conn, error) {
+	conn, err := w.connectWithinTimeout()
+	if isSilence(err) && w.window.ctx.Err() == nil && w.node.hasJustThawed() {
+		// The client may have joined a dial or a question to a Sentinel whose time ran out during the freeze.
+		return w.connectWithinTimeout()
+	}
+	return conn, err
+}
+
+// connectWithinTimeout makes a connection. With a stall timeout, it tries again after each timeout until the window is
+// abandoned, because the client gives up on a dial much sooner.
+func (w *worker) connectWithinTimeout() (*upstream.Conn, error) {
 	n := w.node
 	if !n.deadlines.waitsOutStalls() {
 		ctx, cancel := n.facts.WithConnectTimeout(w.window.ctx)

@@ -34,7 +34,7 @@
 //   - If the sender cannot proceed without this node's reply, the call waits up to a longer limit, the stall timeout
 //     (stall.go).
 //   - After the stall timeout, or a few failed batches, the circuit breaker opens. Requests then fail immediately until
-//     a probe reaches the server (probe.go).
+//     a probe reaches the server (probe.go), or the process has been frozen (freeze.go).
 //   - A release whose effect is uncertain is retried in the background (release.go, R5), and immediately before Close
 //     (flush.go). So is a release that a failover may have undone (recentreleases.go).
 //   - A batch that finds its old connection closed is repeated once on a new one (repeat.go, R6).

@@ -38,7 +38,7 @@ func (n *Node) Flush(ctx context.Context) {
 func (n *Node) beginFlush() (replied <-chan struct{}, count int) {
 	n.mu.Lock()
 	defer n.unlockAndRunCallbacks()
-	if n.closed || n.breaker.IsOpen() {
+	if n.closed || n.staysOpenLocked() {
 		return nil, 0
 	}
 	n.reviewRecentReleasesLocked()

@@ -109,9 +109,13 @@ type Node struct {
 	breaker     health.Breaker
 	status      health.StatusReporter
 	writeChecks writeChecks
+	freezes     freezeDetector
 
 	// probeTimer starts the next probe while the circuit is open.
 	probeTimer *time.Timer
+	// outage is cancelled by endOutage when the circuit closes. Both are nil until the circuit has opened.
+	outage    context.Context
+	endOutage context.CancelFunc
 	// workerHandshakeEnded is closed when the latest connectThroughStall has ended or is out of time. It may be nil.
 	workerHandshakeEnded <-chan struct{}
 	// reconnectedNowAt is when ReconnectNow has last acted.
@@ -144,6 +148,7 @@ func New(client driver.Client, options Options) *Node {
 	n.deadlines.alarm.ring = n.handleTimeout
 	n.paceAlarm.ring = n.handlePaceTimer
 	n.releaseAlarm.ring = n.handleReleaseTimer
+	n.freezes.heartbeat.ring = n.handleHeartbeat
 	n.writeChecks.alarm.ring = n.handleWriteCheckTimer
 	n.writeChecks.anyShardHasPermittedKey = new(atomic.Bool)
 	n.windowChanged.L = &n.mu
@@ -231,7 +236,7 @@ func (n *Node) Close() {
 	n.signalWriteProgressLocked()
 	timers := []*time.Timer{
 		n.deadlines.alarm.timer, n.paceAlarm.timer, n.releaseAlarm.timer, n.writeChecks.alarm.timer,
-		n.probeTimer, n.monitorTimer, n.trims.timer,
+		n.probeTimer, n.monitorTimer, n.trims.timer, n.freezes.heartbeat.timer,
 	}
 	for _, timer := range timers {
 		if timer != nil {

@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"context"
 	"time"
 
 	"github.com/quorumlock/redlock/internal/nodeerror"
@@ -10,12 +11,17 @@ import (
 // recordFailedBatchLocked counts a batch without a reply, and fails all calls if that opens the circuit.
 func (n *Node) recordFailedBatchLocked(err error) {
 	cause, permanent := n.facts.Explain(err)
+	if !permanent && n.wasFrozenSinceLocked(n.deadlines.firstBatchTakenAt) {
+		return
+	}
 	now := time.Now()
 	outlastedStall := n.deadlines.waitsOutStalls() && !now.Before(n.deadlines.forStall())
 	if opened := n.breaker.RecordFailedBatch(cause, permanent, outlastedStall, now); !opened {
 		return
 	}
+	n.outage, n.endOutage = context.WithCancel(n.ctx)
 	n.scheduleProbeLocked()
+	n.startHeartbeatIfNeededLocked(now)
 	n.failAllLocked(n.breaker.Err(), permanent)
 	n.status.RecordDown(cause)
 }
@@ -44,13 +50,15 @@ func (n *Node) scheduleProbeLocked() {
 	if n.closed {
 		return
 	}
-	n.probeTimer = time.AfterFunc(time.Until(n.breaker.NextProbe()), n.probe)
+	outage := n.outage
+	n.probeTimer = time.AfterFunc(time.Until(n.breaker.NextProbe()), func() { n.probe(outage) })
 }
 
-// probe tries a new connection while the circuit is open, and closes the circuit if that succeeds.
-func (n *Node) probe() {
+// probe tries a new connection while the circuit is open, and closes the circuit if that succeeds. It has no effect
+// once outage is cancelled, because the circuit may have opened again by then, with probes of its own.
+func (n *Node) probe(outage context.Context) {
 	n.mu.Lock()
-	if n.closed {
+	if outage.Err() != nil {
 		n.mu.Unlock()
 		return
 	}
@@ -65,6 +73,8 @@ func (n *Node) probe() {
 	began := time.Now()
 	ctx, cancel := n.newStallConnectContext()
 	defer cancel()
+	stopWatchingOutage := context.AfterFunc(outage, cancel)
+	defer stopWatchingOutage()
 	conn, err := n.server.ConnectWithHedges(ctx, nil)
 	if err == nil && n.facts.OmitsHandshake() {
 		err = n.ping(ctx, conn) // No handshake has shown that the server is back.
@@ -72,12 +82,15 @@ func (n *Node) probe() {
 
 	n.mu.Lock()
 	defer n.unlockAndRunCallbacks()
-	if err == nil && !n.closed {
+	if err == nil && outage.Err() == nil {
 		n.closeCircuitLocked(conn)
 		return
 	}
 	if conn != nil {
 		conn.Close(false) // The address may belong to another server by now.
+	}
+	if outage.Err() != nil {
+		return
 	}
 	// A server that rejects a client certificate may just hang up, and then the known cause says more.
 	keepCause := n.breaker.IsPermanent() && n.target.TLS && nodeerror.IsClosedByServer(err)
@@ -93,7 +106,16 @@ func (n *Node) probe() {
 // closeCircuitLocked lets requests through again, over the connection that the probe has made.
 func (n *Node) closeCircuitLocked(conn *upstream.Conn) {
 	n.adoptConnLocked(conn)
-	n.breaker.Reset()
+	n.resetBreakerLocked()
 	n.makeAllReleasesDueLocked()
 	n.status.RecordReconnect(conn.Abstention())
+}
+
+// resetBreakerLocked closes the circuit, forgets all failures, and ends the probes.
+func (n *Node) resetBreakerLocked() {
+	n.breaker.Reset()
+	if n.outage != nil {
+		n.endOutage()
+		n.probeTimer.Stop()
+	}
 }

@@ -52,9 +52,13 @@ func (n *Node) handleReleaseTimer() {
 	// Retrying a release may cancel a queued acquire. The caller of that acquire must get its reply.
 	defer n.unlockAndRunCallbacks()
 	n.releaseAlarm.isRunning = false
-	if n.closed || n.breaker.IsOpen() {
-		return
+	if !n.closed && !n.breaker.IsOpen() {
+		n.submitDueReleasesLocked()
 	}
+}
+
+// submitDueReleasesLocked queues the releases whose retry is due, and sets the timer for the others.
+func (n *Node) submitDueReleasesLocked() {
 	now := time.Now()
 	nextExpiry := n.ledger.ExpireAcquires(now)
 	due, nextRetry := n.ledger.StartDue(maxRetriesUnderWay, now)

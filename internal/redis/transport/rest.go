@@ -62,7 +62,7 @@ func (n *Node) stopBackgroundWorkLocked() (stopped bool) {
 		return false // A probe is under way.
 	}
 	// Without probes an open circuit would never close.
-	n.breaker.Reset()
+	n.resetBreakerLocked()
 	n.ledger.AbandonAll(time.Now()) // The keys of these releases have expired, so there is nothing to report.
 	if n.monitorTimer != nil {
 		n.monitorTimer.Stop()

@@ -60,7 +60,7 @@ func (n *Node) submitLocked(c *call) {
 			return
 		}
 	}
-	if n.breaker.IsOpen() {
+	if n.staysOpenLocked() {
 		n.rejectLocked(c, n.breaker.Err(), n.breaker.IsPermanent())
 		return
 	}

@@ -50,12 +50,15 @@ func (n *Node) handleTimeout() {
 		runtime.Gosched()
 	}
 	n.mu.Lock()
+	now := time.Now()
+	n.noticeFreezeLocked(now)
 	n.deadlines.alarm.isRunning = false
 	if n.closed {
 		n.mu.Unlock()
 		return
 	}
-	n.failOverdueLocked(time.Now())
+	n.failOverdueLocked(now)
+	n.startHeartbeatIfNeededLocked(now)
 	n.startWorkerLocked()
 	n.signalWriteProgressLocked()
 	n.armTimeoutIfAnyLocked()

@@ -78,6 +78,9 @@ func (b *Breaker) Outage(now time.Time) time.Duration {
 	return now.Sub(b.openedAt)
 }
 
+// ConfirmedAt returns when the latest failed probe began, or else when the circuit opened.
+func (b *Breaker) ConfirmedAt() time.Time { return b.lastProbeBegan }
+
 // Reset closes the circuit and forgets all failures.
 func (b *Breaker) Reset() { *b = Breaker{} }
 
