@@ -109,7 +109,7 @@ func newWithVoters(client *redis.ClusterClient, clusterOptions ClusterOptions, s
 	servers := cluster.FromOptions(client.Options(), s.NodeTimeout, s.SkipsHooks)
 	l, err := newLockerWithOwnClients(s, len(voters), func(i int, options node.Options) (*node.Redis, io.Closer) {
 		slotClient, slot := servers.NewVoter(voters[i])
-		return node.NewClient(goredis.NewInSlot(slotClient, slot, s.NodeTimeout), options), slotClient
+		return node.NewClient(goredis.NewInSlot(slotClient.Client, slot, s.NodeTimeout), options), slotClient
 	})
 	return review.logWarnings(l, err)
 }

@@ -68,7 +68,7 @@ func newBehindSentinel(client *redis.ClusterClient, s settings.Locker, faults []
 	}
 	l, err := newLockerWithOwnClients(s, 1, func(_ int, options node.Options) (*node.Redis, io.Closer) {
 		master := cluster.FromOptions(client.Options(), s.NodeTimeout, s.SkipsHooks).NewFailoverClient()
-		return node.New(master, options), master
+		return node.New(master.Client, options), master
 	})
 	return review.logWarnings(l, err)
 }

@@ -4,7 +4,7 @@
 // connects to that master. The client does not follow redirects: after MOVED, the transport closes the connection and
 // reconnects. The cluster's answer may be stale, but no vote depends on it, because each connection's handshake checks
 // the server that it has reached. That check and a roll call (see package servercheck) may query other servers directly
-// (members.go).
+// (members.go). The clients for those lookups and queries are reused (clients.go).
 //
 // A redis.ClusterClient is unsuitable. It follows ASK, which would spread one node over two servers, and it retries
 // commands on other connections, where an acquire and its release could be reordered.
@@ -140,25 +140,31 @@ func Voters(voters, group, groups int, clusterNodeTimeout time.Duration) ([]driv
 func NodeName(seed string, hashSlot int) string { return fmt.Sprintf("%s/slot-%d", seed, hashSlot) }
 
 // NewSlotClient returns a client whose connections lead to the master of a hash slot. The caller must close it.
+// It creates further clients for each lookup, so a Locker uses [Cluster.NewVoter] instead.
 func (c Cluster) NewSlotClient(hashSlot int) *redis.Client {
-	client, _ := c.NewVoter(driver.HashSlot{Number: hashSlot})
-	return client
+	l := &locator{cluster: c, hashSlot: hashSlot}
+	return l.newSlotClient()
 }
 
 // NewVoter is [Cluster.NewSlotClient] for the node of a Locker. It also returns the hash slot with its Members.
-func (c Cluster) NewVoter(slot driver.HashSlot) (*redis.Client, *driver.HashSlot) {
+func (c Cluster) NewVoter(slot driver.HashSlot) (*Client, *driver.HashSlot) {
 	l := &locator{cluster: c, hashSlot: slot.Number}
 	// An application that lists the hash slots itself may have no use for the addresses that the servers announce.
 	if c.ReadSlots == nil {
 		slot.Members = l
 	}
+	return l.reusingClients(l.newSlotClient()), &slot
+}
+
+// newSlotClient returns a client that dials the master which the locator finds.
+func (l *locator) newSlotClient() *redis.Client {
 	seed := "cluster:6379" // The application's factory may expect a port.
-	if len(c.Seeds) > 0 {
-		seed = c.Seeds[0]
+	if len(l.cluster.Seeds) > 0 {
+		seed = l.cluster.Seeds[0]
 	}
 	// This client never dials the seed. It has the login and the hooks that all servers get.
-	client := c.NewClient(seed)
-	client.Options().Addr = NodeName(seed, slot.Number)
+	client := l.cluster.NewClient(seed)
+	client.Options().Addr = NodeName(seed, l.hashSlot)
 	client.Options().Dialer = driver.WithoutDialErrors(func(ctx context.Context, _, _ string) (net.Conn, error) {
 		conn, err := l.dialMaster(ctx)
 		if err != nil && !nodeerror.ServerReplied(err) {
@@ -176,24 +182,11 @@ func (c Cluster) NewVoter(slot driver.HashSlot) (*redis.Client, *driver.HashSlot
 		}
 		return l.checkSameCluster(ctx, conn)
 	}
-	return client, &slot
+	return client
 }
 
 // MasterOf asks the cluster for the host and port of the master that has a hash slot.
 func (c Cluster) MasterOf(ctx context.Context, hashSlot int) (addr string, err error) {
 	l := &locator{cluster: c, hashSlot: hashSlot}
 	return l.findMaster(ctx)
-}
-
-// dial connects to one server as its own client would. That client may have another address than the server
-// announces, as behind NAT.
-func (c Cluster) dial(ctx context.Context, addr string) (net.Conn, error) {
-	client := c.NewClient(addr)
-	defer client.Close()
-	options := client.Options()
-	conn, err := options.Dialer(ctx, options.Network, options.Addr)
-	if failed, ok := conn.(driver.NoConn); ok {
-		return nil, failed.Err
-	}
-	return conn, err
 }

@@ -132,9 +132,20 @@ func TestNewConnectionRunsOnConnectAndChecksItsCluster(t *testing.T) {
 			client := FromOptions(options, timeout, false).NewSlotClient(0)
 			defer client.Close()
 			// A Locker connects through package goredis, which closes the sockets that go-redis 9.19 to 9.22 leak.
-			closeConnsWhenDone(t.Context(), client)
+			closeConnsAfterTest(t, client)
 			require.Equal(t, name, fmt.Sprint(client.Ping(t.Context()).Err()), c.wantErr)
 		})
+	}
+}
+
+func closeConnsAfterTest(t *testing.T, client *redis.Client) {
+	dial := client.Options().Dialer
+	client.Options().Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
+		conn, err := dial(ctx, network, addr)
+		if err == nil {
+			context.AfterFunc(t.Context(), func() { _ = conn.Close() })
+		}
+		return conn, err
 	}
 }
 

@@ -38,6 +38,7 @@ var (
 type locator struct {
 	cluster  Cluster
 	hashSlot int
+	clients  clientCache
 
 	// mu guards the fields below.
 	mu sync.Mutex
@@ -65,7 +66,7 @@ func (l *locator) dialMaster(ctx context.Context) (conn net.Conn, err error) {
 	if err != nil {
 		return nil, err
 	}
-	return l.cluster.dial(ctx, master)
+	return l.dial(ctx, master)
 }
 
 // checkSameCluster returns an error if a new connection has reached another cluster than the one that has named its
@@ -102,6 +103,7 @@ func (l *locator) findMaster(ctx context.Context) (string, error) {
 	defer l.mu.Unlock()
 	l.answeredAt = time.Now()
 	l.members = membersOf(ranges)
+	l.clients.setMemberCount(len(l.members))
 	l.master = ranges[index].Nodes[0].Addr
 	return l.master, nil
 }
@@ -179,11 +181,13 @@ func (l *locator) serversToAsk() []string {
 
 // ask sends CLUSTER SLOTS to one server.
 func (l *locator) ask(ctx context.Context, addr string) answer {
-	client := l.cluster.NewClient(addr)
-	defer client.Close()
-	closeConnsWhenDone(ctx, client)
-	reportTLSAlerts(client)
-	ranges, err := client.ClusterSlots(ctx).Result()
+	server := l.takeClient(destination{addr: addr})
+	defer l.clients.put(server)
+	var ranges []redis.ClusterSlot
+	err := server.query(ctx, func(ctx context.Context, client *redis.Client) (err error) {
+		ranges, err = client.ClusterSlots(ctx).Result()
+		return err
+	})
 	switch {
 	case err != nil:
 		return answer{err: nodeerror.ForClusterCommand(err)}
@@ -198,19 +202,6 @@ func (l *locator) ask(ctx context.Context, addr string) answer {
 		}
 	}
 	return answer{ranges: ranges}
-}
-
-// closeConnsWhenDone makes the reads of a new client end with ctx, which go-redis does not do. Closing the client
-// would end them too, but go-redis logs that if a connection is being set up.
-func closeConnsWhenDone(ctx context.Context, client *redis.Client) {
-	dial := client.Options().Dialer
-	client.Options().Dialer = func(dialCtx context.Context, network, addr string) (net.Conn, error) {
-		conn, err := dial(dialCtx, network, addr)
-		if err == nil {
-			context.AfterFunc(ctx, func() { _ = conn.Close() })
-		}
-		return conn, err
-	}
 }
 
 // knowsAny reports whether one of these servers was in the latest answer. If none was, an address

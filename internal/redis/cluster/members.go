@@ -14,13 +14,17 @@ import (
 
 // Ask implements driver.Members.
 func (l *locator) Ask(ctx context.Context, member driver.Member) (driver.MemberReply, error) {
-	newClient := l.cluster.NewClient
-	if member.ID == "" {
-		newClient = l.cluster.newClientWithoutLogin
-	}
-	client := newClient(l.addrOf(member))
-	defer client.Close()
-	closeConnsWhenDone(ctx, client)
+	server := l.takeClient(destination{addr: l.addrOf(member), omitsLogin: member.ID == ""})
+	defer l.clients.put(server)
+	var reply driver.MemberReply
+	err := server.query(ctx, func(ctx context.Context, client *redis.Client) (err error) {
+		reply, err = readMemberReply(ctx, client)
+		return err
+	})
+	return reply, err
+}
+
+func readMemberReply(ctx context.Context, client *redis.Client) (driver.MemberReply, error) {
 	pipeline := client.Pipeline()
 	nodes := pipeline.ClusterNodes(ctx)
 	now := pipeline.Time(ctx)
@@ -31,14 +35,6 @@ func (l *locator) Ask(ctx context.Context, member driver.Member) (driver.MemberR
 	}
 	reply := driver.MemberReply{ClusterNodes: nodes.Val(), Now: now.Val(), ServerInfo: info.Val()}
 	return reply, cmp.Or(nodes.Err(), now.Err())
-}
-
-// newClientWithoutLogin returns a client that has the dialer and TLS of the cluster, but none of its credentials.
-func (c Cluster) newClientWithoutLogin(addr string) *redis.Client {
-	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return c.dial(driver.WithoutLogin(ctx), addr)
-	}
-	return redis.NewClient(serverOptions(&redis.ClusterOptions{Dialer: driver.WithoutDialErrors(dial)}, addr))
 }
 
 // addrOf returns the address at which clients reach a member. CLUSTER SLOTS tells that best, since it follows

@@ -26,7 +26,8 @@ func FollowsSentinel(options *redis.ClusterOptions) bool {
 // NewFailoverClient returns a client that asks the Sentinels for the master at each dial, as that of
 // redis.NewFailoverClient does. c must come from options for which [FollowsSentinel] is true. The caller must close
 // the client.
-func (c Cluster) NewFailoverClient() *redis.Client {
+func (c Cluster) NewFailoverClient() *Client {
+	l := &locator{cluster: c}
 	client := c.NewClient(userclient.FailoverAddr)
 	client.Options().Dialer = func(ctx context.Context, _, _ string) (net.Conn, error) {
 		slots, err := c.ReadSlots(ctx)
@@ -37,7 +38,7 @@ func (c Cluster) NewFailoverClient() *redis.Client {
 		if len(slots) != 1 || len(slots[0].Nodes) == 0 {
 			return nil, fmt.Errorf("the client did not report exactly one master: %v", slots)
 		}
-		return c.dial(ctx, slots[0].Nodes[0].Addr)
+		return l.dial(ctx, slots[0].Nodes[0].Addr)
 	}
-	return client
+	return l.reusingClients(client)
 }

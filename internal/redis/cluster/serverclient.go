@@ -1,0 +1,77 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"net"
+	"sync/atomic"
+	"syscall"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/quorumlock/redlock/internal/redis/driver"
+)
+
+// serverClient is the client of one server. It runs one query at a time, each on a new connection. An open connection
+// might lead to a server that has lost its address, and every Locker would keep one to every member of the cluster.
+type serverClient struct {
+	destination destination
+	client      *redis.Client
+	// dial is the Dialer with which client was created.
+	dial driver.DialFunc
+	// latestQuery is nil before the first query. go-redis dials on a goroutine that may outlast the query.
+	latestQuery atomic.Pointer[query]
+}
+
+// query is the state of one call of [serverClient.query].
+type query struct {
+	// ctx is cancelled when the call returns.
+	ctx       context.Context
+	hasDialed atomic.Bool
+}
+
+func newServerClient(to destination, client *redis.Client) *serverClient {
+	s := &serverClient{destination: to, client: client, dial: client.Options().Dialer}
+	client.Options().Dialer = driver.WithoutDialErrors(s.dialForQuery)
+	return s
+}
+
+// query calls send, which must send one command or pipeline with the given context, and returns its error.
+func (s *serverClient) query(ctx context.Context, send func(context.Context, *redis.Client) error) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	current := &query{ctx: ctx}
+	s.latestQuery.Store(current)
+	err := send(ctx, s.client)
+	if errors.Is(err, net.ErrClosed) && !current.hasDialed.Load() {
+		// On Windows, go-redis does not inspect idle connections, and so has tried that of an earlier query.
+		return send(ctx, s.client)
+	}
+	return err
+}
+
+// dialForQuery returns a connection that is closed when the query ends. go-redis does not interrupt a read when its
+// context is cancelled. The dial ends with the query too, or it would occupy the pool that later queries need.
+func (s *serverClient) dialForQuery(ctx context.Context, network, addr string) (net.Conn, error) {
+	current := s.latestQuery.Load()
+	if current == nil {
+		return nil, net.ErrClosed
+	}
+	current.hasDialed.Store(true)
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	stopWatchingQuery := context.AfterFunc(current.ctx, cancel)
+	defer stopWatchingQuery()
+	conn, err := s.dial(ctx, network, addr)
+	if err != nil {
+		return nil, err
+	}
+	context.AfterFunc(current.ctx, func() { _ = conn.Close() })
+	return singleUseConn{Conn: withTLSAlerts(conn)}, nil
+}
+
+// singleUseConn fails the check that go-redis makes before it reuses an idle connection. go-redis skips that check for
+// a connection without a SyscallConn method, and the application's hooks would then see a command fail.
+type singleUseConn struct{ net.Conn }
+
+func (singleUseConn) SyscallConn() (syscall.RawConn, error) { return nil, net.ErrClosed }
