@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -41,22 +42,25 @@ type sentinelConn struct {
 	dialer *dialer
 	addr   string
 
-	// client sends over socket, and never dials. Both are nil while there is no connection.
+	// client sends over socket, and never dials. It is nil before the first connection. It serves all later ones too,
+	// because go-redis gives each client a label of its own in its metrics.
 	client *redis.Client
-	socket net.Conn
+	// socket is the latest connection. go-redis reads this field on a goroutine of its own.
+	socket atomic.Pointer[net.Conn]
+	isOpen bool
 	usedAt time.Time
 }
 
 // ask returns the Sentinel's report. On an open connection that takes one round trip.
 func (c *sentinelConn) ask(ctx context.Context) (*sentinelReport, error) {
-	if c.client != nil && time.Since(c.usedAt) < maxSentinelIdleTime {
+	if c.isOpen && time.Since(c.usedAt) < maxSentinelIdleTime {
 		report, err := c.readReport(ctx)
 		if err == nil || isTimeout(err) {
 			return report, err
 		}
 		// The Sentinel may have restarted, or ended the login, since the connection was last used.
 	}
-	c.close()
+	c.disconnect()
 	if err := c.connect(ctx); err != nil {
 		return nil, err
 	}
@@ -70,16 +74,24 @@ func isTimeout(err error) bool {
 
 // connect does its own dialing, because go-redis keeps dialing after the context is cancelled.
 func (c *sentinelConn) connect(ctx context.Context) error {
-	a := c.dialer.address
-	socket, err := c.dialer.dial(ctx, a.network, c.addr)
+	socket, err := c.dialer.dial(ctx, c.dialer.address.network, c.addr)
 	if err != nil {
 		return err
 	}
+	c.socket.Store(&socket)
+	c.isOpen = true
+	if c.client == nil {
+		c.client = c.newClient()
+	}
+	return nil
+}
+
+func (c *sentinelConn) newClient() *redis.Client {
+	a := c.dialer.address
 	ofMaster := c.dialer.options
-	c.socket = socket
 	options := &redis.Options{
 		Addr:     c.addr,
-		Dialer:   func(context.Context, string, string) (net.Conn, error) { return socket, nil },
+		Dialer:   func(context.Context, string, string) (net.Conn, error) { return *c.socket.Load(), nil },
 		Username: a.sentinelLogin.user,
 		Password: a.sentinelLogin.password,
 
@@ -93,13 +105,12 @@ func (c *sentinelConn) connect(ctx context.Context) error {
 		PoolSize:                 1,
 	}
 	neweroptions.DisablePipelinePool(options)
-	c.client = redis.NewClient(options)
-	return nil
+	return redis.NewClient(options)
 }
 
 // readReport sends the questions as one pipeline. It closes the connection after an error.
 func (c *sentinelConn) readReport(ctx context.Context) (*sentinelReport, error) {
-	socket := c.socket
+	socket := *c.socket.Load()
 	stop := context.AfterFunc(ctx, func() { _ = socket.Close() }) // Only that interrupts a read.
 	defer stop()
 
@@ -119,7 +130,7 @@ func (c *sentinelConn) readReport(ctx context.Context) (*sentinelReport, error) 
 		return !nodeerror.ServerReplied(err)
 	})
 	if len(master.Val()) != 2 || brokeOff {
-		c.close()
+		c.disconnect()
 		return nil, cmp.Or[error](master.Err(), err, redis.Nil)
 	}
 	c.usedAt = time.Now()
@@ -164,12 +175,30 @@ func countLost(instances []map[string]string) int {
 	return lost
 }
 
+// disconnect closes the connection, and leaves the client ready for the next one.
+func (c *sentinelConn) disconnect() {
+	if !c.isOpen {
+		return
+	}
+	c.closeSocket()
+	if c.client.PoolStats().IdleConns > 0 {
+		// go-redis cannot see that a TLS connection is closed, and drops it only after a command has failed.
+		_ = c.client.Ping(context.Background()).Err()
+	}
+}
+
+func (c *sentinelConn) closeSocket() {
+	socket := *c.socket.Load()
+	_ = socket.Close()
+	c.isOpen = false
+}
+
+// close closes the connection and the client.
 func (c *sentinelConn) close() {
 	if c.client == nil {
 		return
 	}
 	_ = c.client.Close()
-	_ = c.socket.Close() // The client may never have taken it.
+	c.closeSocket() // The client may never have taken it.
 	c.client = nil
-	c.socket = nil
 }
