@@ -59,6 +59,7 @@ func TestFirstRequestAfterAFreezeAsksTheServer(t *testing.T) {
 			f.run("sleep 10s")
 			f.requireEventCount("connect", 0)
 			f.run("told -> none")
+			f.withLock(func() { require.NoError(f.t, f.breaker.Err()) })
 		})
 	}
 }
@@ -105,6 +106,21 @@ func TestPendingReleasesPrecedeTheFirstRequestAfterAFreeze(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The timer that retries releases would race with the request that closes the circuit.
+func TestClosingTheCircuitAfterAFreezeQueuesPendingReleases(t *testing.T) {
+	t.Parallel()
+	runWithFakes(t, "", func(f *fakeFixture) {
+		f.markAsDown()
+		f.run("release k mine -> unknown timeout unsent")
+		thawTimers := f.freeze(time.Second)
+		defer thawTimers()
+		f.withLock(func() {
+			require.Equal(f.t, "the circuit stays open", f.staysOpenLocked(), false)
+			require.Equal(f.t, "queued releases", len(f.queues.ordinary), 1)
+		})
+	})
 }
 
 // The stall timeout of a batch passes during the freeze. That would open the circuit, and fail the next request.
