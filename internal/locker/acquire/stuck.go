@@ -21,7 +21,8 @@ func (c *call) watchHolders() {
 	}
 }
 
-// unwatchHolders ends watchHolders. A reader's success proves nothing, because it may have joined a forgotten reader.
+// unwatchHolders ends watchHolders. A successful call shows that the previous holder has left, unless the call is for a
+// shared lock, which it may have joined.
 func (c *call) unwatchHolders(hasAcquired bool) {
 	if !c.watchesHolders {
 		return
@@ -47,11 +48,12 @@ func (c *call) awaitedKeys() []string {
 // needs only watchHolders, because the polls show the holders.
 func (c *call) observeHolders(refusal *claim.Refusal) {
 	c.watchHolders()
-	switch {
-	case !c.watchesHolders:
-	case c.semaphore != nil:
+	if !c.watchesHolders {
+		return
+	}
+	if c.semaphore != nil {
 		c.observeSemaphore(refusal.Tally)
-	case refusal.Bid != nil:
+	} else if refusal.Bid != nil {
 		c.observeLocks(refusal.Bid)
 	}
 }

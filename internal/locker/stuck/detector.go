@@ -67,7 +67,7 @@ func (d *Detector) Watch(key string) {
 }
 
 // Unwatch records that a call has stopped waiting. holderHasLeft is true if the call's success shows that the key is not
-// stuck. Such a key is forgotten, so that healthy contention does not push a stuck key out of the memory.
+// stuck. Such a key is forgotten, so that healthy contention does not evict a stuck key from the idle watches.
 func (d *Detector) Unwatch(key string, holderHasLeft bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

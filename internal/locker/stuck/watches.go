@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	// minSeparateCalls is how many calls must have waited for a holder, unless they have waited without a break. A
-	// message that is delivered again during long work is thereby not logged.
+	// minSeparateCalls is how many calls must have waited for a holder, unless they have waited without a break. With
+	// fewer, every long job would be logged whose message a queue redelivers twice.
 	minSeparateCalls = 3
 
 	// idleWatchesPerGeneration limits the memory for locks that no call is waiting for.
@@ -23,7 +23,7 @@ type watch struct {
 	waitingCalls int
 	startedCalls int
 
-	// waitingSince is when the last break ended in which no call was waiting.
+	// waitingSince is when waitingCalls last rose from zero.
 	waitingSince time.Time
 
 	sightingsByNode []sighting
