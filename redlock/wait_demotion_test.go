@@ -100,7 +100,7 @@ func TestEvenOverloadFinishesWork(t *testing.T) {
 		}
 		calls.Wait()
 		possible := int64(span / r.work)
-		f.assertTrue(finished.Load() >= possible*7/10, "%d of %d possible requests finished", finished.Load(), possible)
+		f.assertTrue(finished.Load() >= possible*8/10, "%d of %d possible requests finished", finished.Load(), possible)
 	})
 }
 
