@@ -81,7 +81,7 @@ var longLockControls = []Control{
 		By:     check.Left,
 		Edits: []Edit{
 			replace("internal/locker/fleet/copy.go", "return j.write(released)", "return j.write(released[:0])"),
-			replace("internal/locker/fleet/tombstones.go", "ended = append(ended, entries[k])", "_ = k"),
+			replace("internal/locker/fleet/tombstones.go", "ended = append(ended, locks[k])", "_ = k"),
 		},
 	},
 	{

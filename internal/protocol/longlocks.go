@@ -9,8 +9,8 @@ import (
 
 // This file has the operations that copy long locks to a node after its quarantine (R19).
 
-// A page of long locks, which one request reads or copies, ends soon after it has reached either of these sizes. A node
-// serves nobody else meanwhile, so a page should take it a few milliseconds at most.
+// A page of long locks, which one request reads or copies, ends when it has reached either of these sizes. A node
+// serves nobody else meanwhile, so a page should take it a few milliseconds at most. Slow links get smaller pages.
 const (
 	LongLocksPerPage  = 500
 	LongLockPageBytes = 256 << 10
@@ -24,6 +24,19 @@ type LongLock struct {
 	Entry
 	// Left is the remaining life of the value. It is 0 for a value that is gone.
 	Left time.Duration
+}
+
+// FirstPage returns the locks that fill one page, whose keys and values exceed maxBytes by less than one lock. maxBytes
+// must be positive.
+func FirstPage(locks []LongLock, maxBytes int) []LongLock {
+	bytes := 0
+	for count, lock := range locks {
+		if count == LongLocksPerPage || bytes >= maxBytes {
+			return locks[:count]
+		}
+		bytes += len(lock.Key) + len(lock.Value)
+	}
+	return locks
 }
 
 // LongLockStep says what a [CatchUp] does about long locks.
@@ -46,6 +59,7 @@ type longLockFields struct {
 	ttl         time.Duration
 	unlistedTTL time.Duration
 	tombstone   Tombstone
+	pageBytes   int
 
 	hasPlaceholders bool
 }
@@ -83,14 +97,16 @@ type ReadLongLocks struct {
 	Cursor string
 	// Placeholders selects the list of placeholders instead (R11). Those that the client may not copy are reported as gone.
 	Placeholders bool
+	// MaxBytes is the size at which the page ends; see [FirstPage]. 0 stands for LongLockPageBytes.
+	MaxBytes int
 }
 
 func (r ReadLongLocks) Request() Request {
-	return Request{Op: OpReadLongLocks, Other: r.Cursor, Held: r.Placeholders}
+	return Request{Op: OpReadLongLocks, Other: r.Cursor, Held: r.Placeholders, long: &longLockFields{pageBytes: r.MaxBytes}}
 }
 
 func ReadLongLocksOf(req *Request) ReadLongLocks {
-	return ReadLongLocks{Cursor: req.Other, Placeholders: req.Held}
+	return ReadLongLocks{Cursor: req.Other, Placeholders: req.Held, MaxBytes: req.long.orZero().pageBytes}
 }
 
 // LongLockPage is the reply to a ReadLongLocks.

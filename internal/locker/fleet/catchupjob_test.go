@@ -223,20 +223,23 @@ func TestTheWaitForACatchUpEndsWithItsTimeout(t *testing.T) {
 }
 
 // If the long locks cannot be copied, node 0 must wait until they expire. A persistent cause appears in the node's
-// error and once in the log. A transient cause appears in neither.
+// error and once in the log. A transient cause appears only in the log.
 func TestPersistentWaitForLongLocksIsExplainedOnce(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(nodes []*stubNode)
 		// wantText is a part of the explanation, or empty if there is none.
 		wantText string
+		// wantLog is a part of the only line in the log, or empty if there is none.
+		wantLog string
 	}{
-		"an unresponsive node": {func(n []*stubNode) { n[2].failure = &timedOut }, "run redlock init --force"},
-		"a forbidden list":     {func(n []*stubNode) { n[1].replyByOp[protocol.OpReadLongLocks] = denied }, "all lock keys"},
-		"a lost page":          {func(n []*stubNode) { n[1].replyByOp[protocol.OpReadLongLocks] = timedOut }, ""},
+		"an unresponsive node":  {func(n []*stubNode) { n[2].failure = &timedOut }, "run redlock init --force", "cannot copy"},
+		"a forbidden list":      {func(n []*stubNode) { n[1].replyByOp[protocol.OpReadLongLocks] = denied }, "all lock keys", "cannot copy"},
+		"a lost page":           {func(n []*stubNode) { n[1].replyByOp[protocol.OpReadLongLocks] = timedOut }, "", "node1: " + node.ErrTimeout.Error()},
+		"another client's turn": {func(n []*stubNode) { n[0].replyByOp[protocol.OpCopyLongLocks] = refused }, "", ""},
 		"an unresponsive node during the quarantine": {func(n []*stubNode) {
 			n[0].state = node.Epoch
 			n[2].failure = &timedOut
-		}, ""},
+		}, "", ""},
 	} {
 		runInVirtualTime(t, name, func(t *testing.T) {
 			f := newFleetWithNodeBehind(3)
@@ -253,7 +256,8 @@ func TestPersistentWaitForLongLocksIsExplainedOnce(t *testing.T) {
 			requireErrorIsAndContains(t, err, nodeerror.ErrCatchingUp, c.wantText)
 			require.Equal(t, "explained", nodeerror.IsWaitingOutLongLocks(err), c.wantText != "")
 			require.Equal(t, "offers --force", strings.Contains(err.Error(), "--force"), strings.Contains(c.wantText, "--force"))
-			require.Equal(t, "lines in the log", strings.Count(f.log.String(), "\n"), min(len(c.wantText), 1))
+			require.Equal(t, "lines in the log", strings.Count(f.log.String(), "\n"), min(len(c.wantLog), 1))
+			require.Equal(t, "the log has the cause", strings.Contains(f.log.String(), c.wantLog), true)
 			require.Equal(t, "events", len(f.events), 0)
 		})
 	}

@@ -101,15 +101,15 @@ func (j *copyJob) readSources() (reading, error) {
 	// Usually all sources have a lock, so its release has reached no majority. Only the others are worth a question.
 	// But sources that catch up together may all have got a lock back from a copy that a ForceUnlock has overtaken.
 	mayReadCopies := !j.sourcesMustVote && len(j.sources) > 1
-	var disputed []protocol.Entry
+	var disputed []protocol.LongLock
 	for _, lock := range found.locks() {
 		if mayReadCopies || sourceCounts[lock.Entry] < len(j.sources) {
-			disputed = append(disputed, lock.Entry)
+			disputed = append(disputed, lock)
 		}
 	}
 	ended, err := j.finishReleases(disputed)
-	for _, entry := range ended {
-		delete(found, entry)
+	for _, lock := range ended {
+		delete(found, lock.Entry)
 	}
 	return found, err
 }
@@ -149,26 +149,12 @@ func (j *copyJob) readList(i int, mustVote bool) ([]protocol.LongLock, error) {
 
 // write sends locks to the target, which sets them or prunes them.
 func (j *copyJob) write(locks []protocol.LongLock) error {
-	for len(locks) > 0 {
-		count := countForPage(locks)
-		if err := j.writePage(locks[:count]); err != nil {
+	for page := range j.admin.pageSizerFor(j.target, protocol.OpCopyLongLocks).pages(locks, 1) {
+		if err := j.writePage(page); err != nil {
 			return err
 		}
-		locks = locks[count:]
 	}
 	return nil
-}
-
-// countForPage returns how many of the first locks make one page.
-func countForPage(locks []protocol.LongLock) int {
-	bytes := 0
-	for count, lock := range locks {
-		if count == protocol.LongLocksPerPage || bytes >= protocol.LongLockPageBytes {
-			return count
-		}
-		bytes += len(lock.Key) + len(lock.Value)
-	}
-	return len(locks)
 }
 
 // writePage sends one request to the target, which also takes or renews the job's turn.

@@ -9,6 +9,7 @@
 //   - catchup.go and catchupjob.go readmit a node after its quarantine, and give it a token floor and the MaxTTL.
 //   - longlocks.go, longlist.go and copy.go copy the locks whose TTL exceeds the MaxTTL to such a node.
 //   - placeholders.go and placeholdercopy.go copy long MinHolds to such a node, without making its vote depend on that.
+//   - pagesize.go fits the pages of both copies to the speed of the link, and copylog.go logs their failures.
 //   - tombstones.go uses the nodes' records of releases, called tombstones, to keep released locks from being restored.
 //   - bootstrap.go lets the empty nodes of a new fleet vote without a quarantine. force.go does the same for nodes that
 //     are not empty.
@@ -67,6 +68,12 @@ type Admin struct {
 
 	// waitLoggedByNode maps the index of a node to its identity when its wait for long locks was last logged.
 	waitLoggedByNode sync.Map
+
+	// loggedAtByWarning maps a copyWarning to the time when it was last logged.
+	loggedAtByWarning sync.Map
+
+	// pageSizerByRoute maps a pageRoute to its *pageSizer.
+	pageSizerByRoute sync.Map
 
 	// clearedEarlyByNode maps the index of a node to its identity when finishReleasesEarly last ran for it.
 	clearedEarlyByNode sync.Map

@@ -4,7 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"time"
 
+	"github.com/quorumlock/redlock/internal/locker/broadcast"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
@@ -21,8 +23,7 @@ func (a *Admin) listPages(i int, read protocol.ReadLongLocks) iter.Seq2[protocol
 		var previous protocol.LongLockPage
 		for {
 			read.Cursor = previous.Cursor
-			reply, err := a.askAboutLongLocks(i, read.Request())
-			page := protocol.LongLockPageOf(&reply)
+			page, err := a.readPage(i, read)
 			if err == nil && previous.Cursor != "" && page.Data != previous.Data {
 				err = a.group.NodeError(i, errSourceChanged)
 			}
@@ -35,8 +36,26 @@ func (a *Admin) listPages(i int, read protocol.ReadLongLocks) iter.Seq2[protocol
 	}
 }
 
-// askAboutLongLocks sends a request to node i, and returns an error unless the node answers.
+// readPage reads one page of a size that suits the link to node i.
+func (a *Admin) readPage(i int, read protocol.ReadLongLocks) (protocol.LongLockPage, error) {
+	sizer := a.pageSizerFor(i, protocol.OpReadLongLocks)
+	read.MaxBytes = sizer.maxBytes()
+	began := time.Now()
+	reply, err := a.askAboutLongLocks(i, read.Request())
+	page := protocol.LongLockPageOf(&reply)
+	bytes := pageBytes(page.Locks)
+	if err != nil {
+		bytes = read.MaxBytes
+	}
+	sizer.record(bytes, time.Since(began), err != nil)
+	return page, err
+}
+
+// askAboutLongLocks sends a request to node i, and returns an error unless the node answers. The request gets the stall
+// timeout, because one late page would otherwise cost the whole copy, and a single lock may be too large for the node
+// timeout.
 func (a *Admin) askAboutLongLocks(i int, req node.Request) (node.Reply, error) {
+	protocol.SetStallTimeout(&req, &protocol.StallTimeout{Limit: a.group.Settings.StallTimeout})
 	reply := a.askNode(i, req)
 	if reply.Vote != quorum.Unknown {
 		return reply, nil
@@ -46,4 +65,25 @@ func (a *Admin) askAboutLongLocks(i int, req node.Request) (node.Reply, error) {
 		return reply, fmt.Errorf("%w: %w", err, errKeysForbidden)
 	}
 	return reply, err
+}
+
+// askAboutEach sends the nodes one request of an operation for each lock, a page at a time. It returns the replies once
+// all have come or failed. skip is nil, or has the [broadcast.Delivery.KnownVotes] of the nodes that are not asked.
+func (a *Admin) askAboutEach(
+	locks []protocol.LongLock, op node.Op, skip []quorum.Vote, requestFor func(protocol.Entry) node.Request,
+) []broadcast.Tally {
+	var tallies []broadcast.Tally
+	for page := range a.pageSizerFor(allNodes, op).pages(locks, a.group.Size()) {
+		var gathers []*broadcast.Broadcast
+		for _, lock := range page {
+			gather := a.group.NewGather(requestFor(lock.Entry))
+			gather.SendWith(broadcast.Delivery{KnownVotes: skip})
+			gathers = append(gathers, gather)
+		}
+		for _, gather := range gathers {
+			<-gather.Complete()
+			tallies = append(tallies, gather.Tally())
+		}
+	}
+	return tallies
 }

@@ -71,7 +71,10 @@ func (a *Admin) catchUpWithoutCopy(i int, plan catchUpPlan, obstacle error) quor
 	vote := a.askNode(i, req.Request()).Vote
 	quarantineIsOver := plan.survey.State == protocol.StateValid
 	obstacleLasts := obstacle == errTooFewSources || errors.Is(obstacle, errKeysForbidden)
-	if vote == quorum.Refused && quarantineIsOver && obstacleLasts {
+	switch {
+	case vote != quorum.Granted && !obstacleLasts:
+		a.warnOfFailedCopy(i, longLocksNotCopied, obstacle)
+	case vote == quorum.Refused && quarantineIsOver:
 		a.explainWait(i, plan, obstacle)
 	}
 	return vote

@@ -33,7 +33,7 @@ func TestCopyPagesAreLimitedByCountAndSize(t *testing.T) {
 		pageSizes      []int
 	}{
 		"many locks":  {protocol.LongLocksPerPage + 1, 0, []int{protocol.LongLocksPerPage, 1}},
-		"large locks": {5, halfPage, []int{2, 2, 1}},
+		"large locks": {5, halfPage, []int{1, 2, 2}},
 	} {
 		runInVirtualTime(t, name, func(t *testing.T) {
 			f := newFleetWithNodeBehind(2)
@@ -127,7 +127,7 @@ func TestCopyEndsIfItLosesItsTurnWhileItLooksForTombstones(t *testing.T) {
 		f := newFleetWithNodeBehind(3)
 		plan, _ := f.planCatchUp(0)
 		f.nodes[0].replyByOp[protocol.OpCopyLongLocks] = refused
-		_, err := f.newCopyJob(0, plan).finishReleases([]protocol.Entry{{Key: "k", Value: "holder"}})
+		_, err := f.newCopyJob(0, plan).finishReleases([]protocol.LongLock{{Entry: protocol.Entry{Key: "k", Value: "holder"}}})
 		require.Equal(t, "error", err, errCopyRefused)
 		require.Equal(t, "tombstone lookups", f.countReceived(protocol.OpFindTombstone), 0)
 	})

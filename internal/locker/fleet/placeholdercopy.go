@@ -96,15 +96,23 @@ func (a *Admin) copyPlaceholders(plan placeholderPlan) error {
 	if plan.isFinal {
 		c.ignoresTurnUntil = time.Now().Add(a.group.Settings.NodeTimeout)
 	}
+	err := c.run()
+	if plan.isFinal {
+		a.warnOfFailedCopy(plan.target, holdsNotRestored, err)
+	}
+	return err
+}
+
+func (c *placeholderCopy) run() error {
 	// An empty write finds out whether the turn is free, and whether a target that lists placeholders is too full. Such a
 	// target could evict keys just to make room for the buffers of a page.
-	if !plan.isFinal || slices.Contains(plan.sources, plan.target) {
+	if !c.isFinal || slices.Contains(c.sources, c.target) {
 		if err := c.write(nil); err != nil {
 			return err
 		}
 	}
 	defer c.endTurn()
-	for _, source := range plan.sources {
+	for _, source := range c.sources {
 		if err := c.copyFrom(source); err != nil {
 			return err
 		}
@@ -143,17 +151,9 @@ func (c *placeholderCopy) copyFrom(source int) error {
 			return err
 		}
 		// The tombstones are read after the write, so that they also show a ForceUnlock that has overtaken it.
-		c.admin.releaseEnded(entriesOf(placeholders))
+		c.admin.releaseEnded(placeholders)
 	}
 	return nil
-}
-
-func entriesOf(locks []protocol.LongLock) []protocol.Entry {
-	var entries []protocol.Entry
-	for _, lock := range locks {
-		entries = append(entries, lock.Entry)
-	}
-	return entries
 }
 
 // checkAndWrite copies the placeholders, except those whose MinHold may have ended on the other nodes. A copy of such a
@@ -214,18 +214,16 @@ func (c *placeholderCopy) readHolders(placeholders []protocol.LongLock, nodes []
 	for _, i := range nodes {
 		skip[i] = quorum.Pending
 	}
-	gatherByKey := make(map[string]*broadcast.Broadcast)
-	for _, placeholder := range placeholders {
-		if gatherByKey[placeholder.Key] == nil {
-			gather := c.admin.group.NewGather(protocol.Inspect{Key: placeholder.Key, ListsAll: true}.Request())
-			gather.SendWith(broadcast.Delivery{KnownVotes: skip})
-			gatherByKey[placeholder.Key] = gather
-		}
-	}
+	// The readers of a key have a placeholder each.
+	byKey := func(a, b protocol.LongLock) int { return cmp.Compare(a.Key, b.Key) }
+	haveSameKey := func(a, b protocol.LongLock) bool { return a.Key == b.Key }
+	onePerKey := slices.CompactFunc(slices.SortedFunc(slices.Values(placeholders), byKey), haveSameKey)
+	tallies := c.admin.askAboutEach(onePerKey, protocol.OpInspect, skip, func(entry protocol.Entry) node.Request {
+		return protocol.Inspect{Key: entry.Key, ListsAll: true}.Request()
+	})
 	holdersByKey := make(map[string]broadcast.Tally)
-	for key, gather := range gatherByKey {
-		<-gather.Complete()
-		holdersByKey[key] = gather.Tally()
+	for k, placeholder := range onePerKey {
+		holdersByKey[placeholder.Key] = tallies[k]
 	}
 	return holdersByKey
 }
@@ -293,20 +291,23 @@ func hasConflictingHolder(reply *node.Reply, value string) bool {
 
 // write sends placeholders to the target. It sends at least one request, which takes or renews the turn.
 func (c *placeholderCopy) write(placeholders []protocol.LongLock) error {
-	for {
-		count := countForPage(placeholders)
-		req := c.request
-		req.Placeholders = placeholders[:count]
-		reply, err := c.admin.askAboutLongLocks(c.target, req.Request())
-		if err != nil {
+	if len(placeholders) == 0 {
+		return c.writePage(nil)
+	}
+	for page := range c.admin.pageSizerFor(c.target, protocol.OpCopyPlaceholders).pages(placeholders, 1) {
+		if err := c.writePage(page); err != nil {
 			return err
 		}
-		if reply.Vote != quorum.Granted && !time.Now().Before(c.ignoresTurnUntil) {
-			return errCopyRefused
-		}
-		placeholders = placeholders[count:]
-		if len(placeholders) == 0 {
-			return nil
-		}
 	}
+	return nil
+}
+
+func (c *placeholderCopy) writePage(placeholders []protocol.LongLock) error {
+	req := c.request
+	req.Placeholders = placeholders
+	reply, err := c.admin.askAboutLongLocks(c.target, req.Request())
+	if err == nil && reply.Vote != quorum.Granted && !time.Now().Before(c.ignoresTurnUntil) {
+		return errCopyRefused
+	}
+	return err
 }

@@ -1,8 +1,6 @@
 package fleet
 
 import (
-	"slices"
-
 	"github.com/quorumlock/redlock/internal/locker/broadcast"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/node"
@@ -30,24 +28,27 @@ func (a *Admin) finishReleasesEarly(i int, plan catchUpPlan) {
 	if err != nil {
 		return
 	}
-	_, _ = job.finishReleases(entriesOf(locks))
+	_, _ = job.finishReleases(locks)
 }
 
 // finishReleases releases on all nodes those values that have ended, and returns them.
-func (j *copyJob) finishReleases(entries []protocol.Entry) (ended []protocol.Entry, err error) {
-	for page := range slices.Chunk(entries, protocol.LongLocksPerPage) {
+func (j *copyJob) finishReleases(locks []protocol.LongLock) (ended []protocol.LongLock, err error) {
+	sizer := j.admin.pageSizerFor(allNodes, protocol.OpFindTombstone)
+	for len(locks) > 0 {
 		if err := j.keepTurn(); err != nil {
 			return nil, err
 		}
+		page := protocol.FirstPage(locks, sizer.maxBytes()/j.admin.group.Size())
 		ended = append(ended, j.admin.releaseEnded(page)...)
+		locks = locks[len(page):]
 	}
 	return ended, nil
 }
 
 // releaseEnded is finishReleases for one page.
-func (a *Admin) releaseEnded(entries []protocol.Entry) (ended []protocol.Entry) {
-	ended = a.findEnded(entries)
-	a.askAllAboutEach(ended, func(entry protocol.Entry) node.Request {
+func (a *Admin) releaseEnded(locks []protocol.LongLock) (ended []protocol.LongLock) {
+	ended = a.findEnded(locks)
+	a.askAboutEach(ended, protocol.OpRelease, nil, func(entry protocol.Entry) node.Request {
 		return protocol.Release{Key: entry.Key, Value: entry.Value}.Request()
 	})
 	return ended
@@ -55,15 +56,15 @@ func (a *Admin) releaseEnded(entries []protocol.Entry) (ended []protocol.Entry) 
 
 // findEnded returns the values whose tombstones prove that nobody holds them. One of a release is enough. Those of a
 // ForceUnlock must leave no majority that could still have the value.
-func (a *Admin) findEnded(entries []protocol.Entry) (ended []protocol.Entry) {
-	tallies := a.askAllAboutEach(entries, func(entry protocol.Entry) node.Request {
+func (a *Admin) findEnded(locks []protocol.LongLock) (ended []protocol.LongLock) {
+	tallies := a.askAboutEach(locks, protocol.OpFindTombstone, nil, func(entry protocol.Entry) node.Request {
 		return protocol.FindTombstone(entry).Request()
 	})
 	for k, tally := range tallies {
 		released := countTombstones(tally, protocol.TombstoneOfRelease)
 		forced := countTombstones(tally, protocol.TombstoneOfForce)
 		if released > 0 || !a.hasMajorityWithout(forced) {
-			ended = append(ended, entries[k])
+			ended = append(ended, locks[k])
 		}
 	}
 	return ended
@@ -71,20 +72,4 @@ func (a *Admin) findEnded(entries []protocol.Entry) (ended []protocol.Entry) {
 
 func countTombstones(tally broadcast.Tally, kind protocol.Tombstone) int {
 	return broadcast.Count(tally.Replies, func(reply *node.Reply) bool { return protocol.TombstoneOf(reply) == kind })
-}
-
-// askAllAboutEach sends all nodes one request for each entry, and returns the replies once all have come or failed.
-func (a *Admin) askAllAboutEach(entries []protocol.Entry, requestFor func(protocol.Entry) node.Request) []broadcast.Tally {
-	var gathers []*broadcast.Broadcast
-	for _, entry := range entries {
-		gather := a.group.NewGather(requestFor(entry))
-		gather.Send()
-		gathers = append(gathers, gather)
-	}
-	var tallies []broadcast.Tally
-	for _, gather := range gathers {
-		<-gather.Complete()
-		tallies = append(tallies, gather.Tally())
-	}
-	return tallies
 }

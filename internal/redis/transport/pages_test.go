@@ -109,14 +109,29 @@ func TestPagesOfPlaceholdersOmitExpiredEntries(t *testing.T) {
 	})
 }
 
-// The names are so long that the script's first step, of 25 entries, fills a page.
+// The names are so long that a page is full in the middle of the script's first step, of 25 entries.
 func TestPagesDivideLongNamesWithACommonPrefix(t *testing.T) {
 	t.Parallel()
 	runSimulatedAndReal(t, func(f *nodeFixture) {
 		list := newPagedList(f, false)
-		keys := list.add(list.expiry, binaryKeys(strings.Repeat("k", protocol.LongLockPageBytes/20), 51)...)
-		list.requirePage(keys[:25], false)
-		list.requirePage(keys[25:50], false)
-		list.requirePage(keys[50:], true)
+		keys := list.add(list.expiry, binaryKeys(strings.Repeat("k", protocol.LongLockPageBytes/20), 41)...)
+		list.requirePage(keys[:20], false)
+		list.requirePage(keys[20:40], false)
+		list.requirePage(keys[40:], true)
+	})
+}
+
+func TestEachPageHasTheRequestedSize(t *testing.T) {
+	t.Parallel()
+	const entryBytes = len("k00mine")
+	runSimulatedAndReal(t, func(f *nodeFixture) {
+		list := newPagedList(f, false)
+		keys := list.add(list.expiry, binaryKeys("k", 60)...)
+		list.read.MaxBytes = 1
+		list.requirePage(keys[:1], false)
+		list.read.MaxBytes = 30 * entryBytes
+		list.requirePage(keys[1:31], false)
+		list.read.MaxBytes = 28*entryBytes + 1
+		list.requirePage(keys[31:], true)
 	})
 }

@@ -49,7 +49,7 @@ var fullRequests = []struct {
 	{protocol.Admit{
 		ExpectEpoch: true, GivesHeadStart: true, WatchRecord: "w", MinQuarantine: second, LongestTTL: minute, ClientUnixMillis: 9,
 	}, sentSettings{layout: true, eviction: true, lag: true}},
-	{protocol.ReadLongLocks{Cursor: "7", Placeholders: true}, sentSettings{layout: true, eviction: true}},
+	{protocol.ReadLongLocks{Cursor: "7", Placeholders: true, MaxBytes: 8}, sentSettings{layout: true, eviction: true}},
 	{protocol.CopyPlaceholders{
 		Copier: "c", Turn: second, Placeholders: []protocol.LongLock{{Entry: protocol.Entry{Key: "k", Value: "v"}, Left: hour}},
 	}, sentSettings{eviction: true}},

@@ -38,6 +38,7 @@ func readLongLocksArguments(c *argumentCodec, req *protocol.Request) {
 	c.layoutArgument()
 	c.evictionStateArgument()
 	c.boolArgument(&read.Placeholders)
+	c.intArgument(&read.MaxBytes)
 	if c.decoding {
 		*req = read.Request()
 	}

@@ -8,6 +8,7 @@
 -- ARGV[2]     the number of nodes
 -- ARGV[3]     the eviction state; see evictions.lua
 -- ARGV[4]     '1' for the list of placeholders, else ''
+-- ARGV[5]     how many bytes of keys and values fill the page, or 0 for the largest size
 -- Result      {votes, data, cursor, locks}, or the abstention that check_voter returns:
 --             votes: 1 if this node votes, else 0
 --             data: a text that changes when the node loses data
@@ -87,22 +88,31 @@ local function add_entry(entry, score)
   table.insert(locks, key)
   table.insert(locks, value)
   table.insert(locks, in_use and score - now_millis() or 0)
-  bytes = bytes + #entry
+  bytes = bytes + #key + #value
+end
+
+local max_bytes = ARGV[5] == '0' and ${long_lock_page_bytes} or tonumber(ARGV[5])
+
+local function is_complete()
+  return unread == 0 or #locks >= 3 * ${long_locks_per_page} or bytes >= max_bytes
 end
 
 -- The page grows in steps, because names may be so long that few fill it.
 local entries_per_step = 25
-local cursor = ''
-while unread > 0 and #locks < 3 * ${long_locks_per_page} and bytes < ${long_lock_page_bytes} do
-  local first_rank = math.max(0, unread - entries_per_step)
-  local entries = redis.call('ZREVRANGE', list_key, first_rank, unread - 1, 'WITHSCORES')
+local last_entry, last_score
+while not is_complete() do
+  local entries = redis.call('ZREVRANGE', list_key, math.max(0, unread - entries_per_step), unread - 1, 'WITHSCORES')
   for i = #entries - 1, 1, -2 do
-    local failure = add_entry(entries[i], entries[i + 1])
+    last_entry, last_score = entries[i], entries[i + 1]
+    local failure = add_entry(last_entry, last_score)
     if failure then
       return failure
     end
+    unread = unread - 1
+    if is_complete() then
+      break
+    end
   end
-  unread = first_rank
-  cursor = unread > 0 and string.format('%.0f:', entries[2] + 0) .. entries[1] or ''
 end
+local cursor = unread > 0 and string.format('%.0f:', last_score + 0) .. last_entry or ''
 return {votes and 1 or 0, data, cursor, locks}

@@ -1,0 +1,116 @@
+package fleet
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/require"
+)
+
+// simulatedLink gives the time that a page takes.
+type simulatedLink struct {
+	latency  time.Duration
+	megabits float64
+}
+
+func (l simulatedLink) timeFor(bytes int) time.Duration {
+	return l.latency + time.Duration(float64(8*bytes)/l.megabits)*time.Microsecond
+}
+
+// sendPages sends full pages, and returns their total size and the number of those that have timed out.
+func (l simulatedLink) sendPages(sizer *pageSizer, count int) (total, timeouts int) {
+	for range count {
+		bytes := sizer.maxBytes()
+		took := min(l.timeFor(bytes), sizer.nodeTimeout)
+		hasFailed := took == sizer.nodeTimeout
+		sizer.record(bytes, took, hasFailed)
+		if hasFailed {
+			timeouts++
+		} else {
+			total += bytes
+		}
+	}
+	return total, timeouts
+}
+
+func TestPagesFitTheLink(t *testing.T) {
+	const ms = time.Millisecond
+	const pages = 30
+	for name, c := range map[string]struct {
+		before, link     simulatedLink
+		maxTimeouts      int
+		minKilobytesEach int
+	}{
+		"fast":                        {link: simulatedLink{ms, 1000}, minKilobytesEach: 240},
+		"distant":                     {link: simulatedLink{150 * ms, 1000}, minKilobytesEach: 180},
+		"slow":                        {link: simulatedLink{ms, 1.5}, minKilobytesEach: 15},
+		"too slow for the first page": {link: simulatedLink{ms, 0.2}, maxTimeouts: 2, minKilobytesEach: 2},
+		"slower than before":          {before: simulatedLink{ms, 1000}, link: simulatedLink{ms, 1.5}, maxTimeouts: 2, minKilobytesEach: 10},
+		"more distant than before":    {before: simulatedLink{ms, 1000}, link: simulatedLink{150 * ms, 1000}, minKilobytesEach: 60},
+	} {
+		t.Run(name, func(t *testing.T) {
+			sizer := newPageSizer(250 * ms)
+			if c.before.megabits > 0 {
+				c.before.sendPages(sizer, pages)
+			}
+			total, timeouts := c.link.sendPages(sizer, pages)
+			if timeouts > c.maxTimeouts || total < pages*c.minKilobytesEach<<10 {
+				t.Errorf("%d pages have timed out, and the average page has %d bytes", timeouts, total/pages)
+			}
+		})
+	}
+}
+
+// An open circuit breaker fails requests immediately, which says nothing about the link.
+func TestImmediateFailureLeavesThePageSizeAlone(t *testing.T) {
+	sizer := newPageSizer(time.Second)
+	sizer.record(firstPageBytes, 0, true)
+	require.Equal(t, "size", sizer.maxBytes(), firstPageBytes)
+}
+
+func TestRetryOfACopyAsksForSmallerPages(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFleetWithNodeBehind(2)
+		source := f.nodes[1]
+		source.addLongLock("k", time.Hour)
+		source.replyByOp[protocol.OpReadLongLocks] = timedOut
+		f.beforeReply = delayOf(protocol.OpReadLongLocks, f.group.Settings.NodeTimeout)
+		<-f.CatchUp(0)
+		<-f.CatchUp(0)
+		reads := source.received(protocol.OpReadLongLocks)
+		require.Equal(t, "the first size", protocol.ReadLongLocksOf(&reads[0]).MaxBytes, firstPageBytes)
+		require.Equal(t, "the second size", protocol.ReadLongLocksOf(&reads[1]).MaxBytes, firstPageBytes/2)
+	})
+}
+
+// The turn is a client's exclusive right to copy locks to a node. If it lapsed, clients would keep interrupting each other.
+func TestCopyKeepsItsTurnWhileItLooksForTombstonesSlowly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFleetWithNodeBehind(3)
+		for i := range 200 {
+			f.nodes[1].addLongLock(fmt.Sprint(i, strings.Repeat("k", 1000)), time.Hour)
+		}
+		plan, _ := f.planCatchUp(0)
+		job := f.newCopyJob(0, plan)
+		delay := delayOf(protocol.OpFindTombstone, 5*time.Millisecond)
+		f.beforeReply = func(n *stubNode, req protocol.Request) {
+			delay(n, req)
+			require.Equal(t, "the turn lasts", time.Since(job.turnRenewedAt) < job.request.Turn, true)
+		}
+		_, err := job.finishReleases(f.nodes[1].longLocks)
+		require.NoError(t, err)
+		require.Equal(t, "tombstone lookups", f.countReceived(protocol.OpFindTombstone), 3*200)
+	})
+}
+
+func delayOf(op protocol.Op, delay time.Duration) func(*stubNode, protocol.Request) {
+	return func(_ *stubNode, req protocol.Request) {
+		if req.Op == op {
+			time.Sleep(delay)
+		}
+	}
+}
