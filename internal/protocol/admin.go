@@ -16,14 +16,16 @@ type Inspect struct {
 	Key string
 	// ListsAll has the reply list all readers, or all values of a barrier.
 	ListsAll bool
+	// CutsValue allows the reply to shorten the key's content; see [CutValue].
+	CutsValue bool
 }
 
 func (i Inspect) Request() Request {
-	return Request{Op: OpInspect, Key: i.Key, Held: i.ListsAll}
+	return Request{Op: OpInspect, Key: i.Key, Held: i.ListsAll, cutsValue: i.CutsValue}
 }
 
 func InspectOf(req *Request) Inspect {
-	return Inspect{Key: req.Key, ListsAll: req.Held}
+	return Inspect{Key: req.Key, ListsAll: req.Held, CutsValue: req.cutsValue}
 }
 
 // Force is a request that takes a lock away from its holders. The vote is Granted if it has deleted anything.

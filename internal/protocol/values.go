@@ -37,6 +37,10 @@ const (
 	// [Handoff.Suffix].
 	SuffixLength = 8
 
+	// MaxWholeValue is the length above which [CutValue] shortens a value. The values of this library are shorter,
+	// because their metadata has at most 1024 bytes.
+	MaxWholeValue = 2000
+
 	slotCountMark = "#"
 	fairMark      = slotCountMark + "0"
 	setSizeMark   = "*"
@@ -89,6 +93,19 @@ func LooksLikeValue(text string) bool {
 // IsForeign reports whether another library has written a key's content.
 func IsForeign(content string) bool {
 	return content != "" && !LooksLikeValue(content) && !IsMarker(content)
+}
+
+// CutValue returns a key's content as a node reports it to a client that only needs to recognise the holder. The key may
+// hold megabytes of application data, which would delay all other replies on the connection.
+//
+// A cut value keeps the start, which has the holder's random text, and ends with the original length. It is longer than
+// MaxWholeValue, so it equals no value that is reported whole, and a request that names it does not match the key. A
+// readers' marker is never cut, because clients compare its namespace.
+func CutValue(content string) string {
+	if len(content) <= MaxWholeValue || IsReadersMarker(content) {
+		return content
+	}
+	return content[:MaxWholeValue] + "..." + strconv.Itoa(len(content))
 }
 
 // Stem returns the start of a value: the Locker's ID, and enough random text to identify the waiter. When

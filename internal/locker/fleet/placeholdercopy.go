@@ -219,7 +219,7 @@ func (c *placeholderCopy) readHolders(placeholders []protocol.LongLock, nodes []
 	haveSameKey := func(a, b protocol.LongLock) bool { return a.Key == b.Key }
 	onePerKey := slices.CompactFunc(slices.SortedFunc(slices.Values(placeholders), byKey), haveSameKey)
 	tallies := c.admin.askAboutEach(onePerKey, protocol.OpInspect, skip, func(entry protocol.Entry) node.Request {
-		return protocol.Inspect{Key: entry.Key, ListsAll: true}.Request()
+		return protocol.Inspect{Key: entry.Key, ListsAll: true, CutsValue: true}.Request()
 	})
 	holdersByKey := make(map[string]broadcast.Tally)
 	for k, placeholder := range onePerKey {

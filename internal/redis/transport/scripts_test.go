@@ -24,7 +24,7 @@ func TestKeysAndValuesMayContainAnyBytes(t *testing.T) {
 				return <-replies
 			}
 			require.Equal(f.t, "acquire", send(protocol.OpAcquire, text).Vote, quorum.Granted)
-			require.Equal(f.t, "holder", send(protocol.OpAcquire, "other").Holder, text)
+			require.Equal(f.t, "holder", send(protocol.OpAcquire, "other").Holder, protocol.CutValue(text))
 			require.Equal(f.t, "extend", send(protocol.OpExtend, text).Vote, quorum.Granted)
 			require.Equal(f.t, "release", send(protocol.OpRelease, text).Vote, quorum.Granted)
 			f.run("DBSIZE -> 0")

@@ -12,6 +12,7 @@ import (
 func inspectArguments(c *argumentCodec, req *protocol.Request) {
 	inspect := protocol.InspectOf(req)
 	c.boolArgument(&inspect.ListsAll)
+	c.boolArgument(&inspect.CutsValue)
 	if c.decoding {
 		*req = inspect.Request()
 	}

@@ -37,6 +37,7 @@ var fullRequests = []struct {
 	{protocol.Poll{Key: "k", LockerID: "id", WakeOthers: true, Overload: protocol.OverloadNotice(1)}, allButLag},
 	{protocol.Handoff{Key: "k", Value: "v", Successor: "1|w", ProposedToken: 7, Suffix: "s", SlotCount: 3}, allButLag},
 	{protocol.Slots{Family: "k", Value: "v", TTL: second, Ticket: 7, EntryLifetime: minute, SlotCount: 200, FirstSlot: 3}, sentSettings{}},
+	{protocol.Inspect{Key: "k", CutsValue: true}, sentSettings{}},
 	{protocol.Mark{}, sentSettings{layout: true, eviction: true}},
 	{protocol.CatchUp{
 		Floor: 7, SurveyedAt: 8, SurveyedMaxTTL: second, Grace: 2 * second, MaxTTL: 3 * second, MinQuarantine: minute,

@@ -89,6 +89,7 @@ func newLuaConstantReplacer() *strings.Replacer {
 		"${locker_id_pattern}", strings.Repeat(".", protocol.LockerIDLength),
 		"${reader_mark_position}", strconv.Itoa(protocol.LockerIDLength + 1), // Lua counts from 1.
 		"${stem_length}", strconv.Itoa(protocol.StemLength),
+		"${max_whole_value}", strconv.Itoa(protocol.MaxWholeValue),
 		"${readers_marker}", protocol.ReadersMarker,
 		"${barrier_marker}", protocol.BarrierMarker,
 		"${long_locks_per_page}", strconv.Itoa(protocol.LongLocksPerPage),

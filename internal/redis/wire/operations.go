@@ -26,19 +26,19 @@ type operation struct {
 }
 
 // extendScript serves two operations. ParseCommand reads the commands of both as those of OpExtend.
-var extendScript = newScript(guardLua, placeholdersLua, include("check-old-master", "readers", "barrier", "read-holders", "extend-fast", "queue-key", "extend"))
+var extendScript = newScript(guardLua, placeholdersLua, include("check-old-master", "readers", "barrier", "read-holders", "extend-fast", "queue-key", "cut-value", "extend"))
 
 // operations describes the command and the result of each operation. It is indexed by Op.
 var operations = [protocol.OpCount]operation{
 	protocol.OpAcquire: {
-		script:           newScript(doubtLua, askReplicasLua, evictionChecksLua, include("queue-key", "acquire-fast"), lazyVoteAfterDoubtLua, acquiringLua, include("acquire")),
+		script:           newScript(doubtLua, askReplicasLua, evictionChecksLua, include("queue-key", "acquire-fast"), lazyVoteAfterDoubtLua, acquiringLua, include("cut-value", "acquire")),
 		keys:             []keyKind{lockKeys, guardKeys},
 		arguments:        acquireArguments,
 		argumentsPerLock: acquireArgumentsPerLock,
 		parseResult:      parseGrant,
 	},
 	protocol.OpAcquireAll: {
-		script:      newScript(lazyVoteLua, include("queue-key"), acquiringLua, include("acquire-all")),
+		script:      newScript(lazyVoteLua, include("queue-key"), acquiringLua, include("cut-value", "acquire-all")),
 		keys:        []keyKind{entryKeys, guardKeys},
 		arguments:   acquireAllArguments,
 		parseResult: parseAcquireAll,
@@ -66,7 +66,7 @@ var operations = [protocol.OpCount]operation{
 		nonIdempotentResult: resultYes,
 	},
 	protocol.OpResume: {
-		script:      newScript(guardLua, queueLua, longLocksLua, include("barrier", "holds-key", "resume")),
+		script:      newScript(guardLua, queueLua, longLocksLua, include("barrier", "holds-key", "cut-value", "resume")),
 		keys:        []keyKind{lockKeys, guardKeys},
 		arguments:   resumeArguments,
 		parseResult: parseGrant,
@@ -85,13 +85,13 @@ var operations = [protocol.OpCount]operation{
 		nonIdempotentResult: resultYes,
 	},
 	protocol.OpInspect: {
-		script:      newScript(include("readers", "barrier", "inspect")),
+		script:      newScript(include("readers", "barrier", "cut-value", "inspect")),
 		keys:        []keyKind{lockKeys},
 		arguments:   inspectArguments,
 		parseResult: parseInspect,
 	},
 	protocol.OpForce: {
-		script:              newScript(releaseLua, include("force-release")),
+		script:              newScript(releaseLua, include("cut-value", "force-release")),
 		keys:                []keyKind{lockKeys},
 		arguments:           forceArguments,
 		parseResult:         parseYesOrNo,
@@ -105,7 +105,7 @@ var operations = [protocol.OpCount]operation{
 	},
 
 	protocol.OpPoll: {
-		script:      newScript(beforeFastPathLua, include("poll-fast", "raise-counter"), afterFastPathLua, include("vacancies", "handed-off-permits", "poll")),
+		script:      newScript(beforeFastPathLua, include("cut-value", "poll-fast", "raise-counter"), afterFastPathLua, include("vacancies", "handed-off-permits", "poll")),
 		keys:        []keyKind{lockKeys, queueKey, guardKeys},
 		arguments:   pollArguments,
 		parseResult: parsePoll,
@@ -118,13 +118,13 @@ var operations = [protocol.OpCount]operation{
 		nonIdempotentResult: resultYes,
 	},
 	protocol.OpEnter: {
-		script:      newScript(queueLua, include("enter-queue")),
+		script:      newScript(queueLua, include("cut-value", "enter-queue")),
 		keys:        []keyKind{lockKeys, queueKey},
 		arguments:   enterArguments,
 		parseResult: parseEnter,
 	},
 	protocol.OpLeave: {
-		script:      newScript(releaseLua, include("leave-queue")),
+		script:      newScript(releaseLua, include("cut-value", "leave-queue")),
 		keys:        []keyKind{lockKeys, queueKey},
 		arguments:   leaveArguments,
 		parseResult: parseYesOrNo,

@@ -64,7 +64,7 @@ func TestParseCommand(t *testing.T) {
 			requireRoundTrip(t, rules, requests, false, c.values)
 		}
 	}
-	c, _ := ParseCommand([]any{"evalsha", operations[protocol.OpInspect].script[defaultVariant]().hash, 1, 7, "", ""})
+	c, _ := ParseCommand([]any{"evalsha", operations[protocol.OpInspect].script[defaultVariant]().hash, 1, 7, "", "", ""})
 	require.Equal(t, "a key that is a number", c.Requests[0].Key, "7")
 	require.Equal(t, "a TTL is rounded up, even by a ns", protocol.CeilMillis(time.Minute+1), 60_001)
 	acquire := "evalsha " + operations[protocol.OpAcquire].script[defaultVariant]().hash

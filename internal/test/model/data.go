@@ -160,7 +160,7 @@ func (s *Server) set(key, value string, ttl time.Duration) {
 // holderResult returns the PTTL and the value of a key, which a script returns with a refusal.
 func (s *Server) holderResult(key string) []any {
 	e, _ := s.lookup(key)
-	return []any{s.pttl(key), e.value}
+	return []any{s.pttl(key), protocol.CutValue(e.value)}
 }
 
 // raiseCounterTo raises the counter of a key to token, unless it is higher already.

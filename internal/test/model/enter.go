@@ -9,7 +9,7 @@ import (
 func (s *Server) enter(req protocol.Enter) any {
 	e, _ := s.lookup(req.Key)
 	left := s.pttl(req.Key)
-	holder := e.value
+	holder := protocol.CutValue(e.value)
 	first := false
 	if s.holds(req.Key, req.Value) {
 		holder = req.Value
@@ -58,7 +58,7 @@ func (s *Server) leave(req protocol.Leave) any {
 	case !found && next != "", (!found || shared) && next == "" && !protocol.IsReader(req.Value):
 		s.wakeWaiters(req.Key)
 	case !shared && next != "":
-		s.publish(node.Waits, req.Key, e.value, 0, next)
+		s.publish(node.Waits, req.Key, protocol.CutValue(e.value), 0, next)
 	}
 	return boolResult(wasQueued)
 }

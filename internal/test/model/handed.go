@@ -52,7 +52,7 @@ func (s *Server) findHandedLock(req protocol.Poll) []any {
 	e, found := s.lookup(req.Key)
 	for _, entry := range req.Entries {
 		if found && protocol.Stem(entry.Value()) == protocol.Stem(e.value) {
-			return []any{req.Key, e.value}
+			return []any{req.Key, protocol.CutValue(e.value)}
 		}
 	}
 	return []any{}

@@ -96,12 +96,12 @@ func (s *Server) pollLock(req protocol.Poll, q *queue, ownEntries map[string]boo
 	}
 	if taken && !shared {
 		if hasRemoved || len(q.inLine()) > 0 && ownEntries[q.entries[0].waiter] {
-			s.publish(node.Waits, req.Key, e.value, 0, q.successor(0))
+			s.publish(node.Waits, req.Key, protocol.CutValue(e.value), 0, q.successor(0))
 		}
 	} else if req.WakeOthers {
 		s.wakeFirst(q, req.Key, 0, shared, ownEntries)
 	}
-	return []any{decimal(s.nowMicros()), "0", left, e.value, integerList(free), others, s.findHandedLock(req)}
+	return []any{decimal(s.nowMicros()), "0", left, protocol.CutValue(e.value), integerList(free), others, s.findHandedLock(req)}
 }
 
 // othersAtLock returns the entries of other waiters that affect whose turn it is; see others_at_lock in poll.lua.

@@ -38,7 +38,7 @@ for i = 1, n do
     return redis.error_reply(holder.err .. ' (' .. KEYS[i] .. ')')
   end
   if holder and holder ~= ARGV[7 + i] then
-    return {redis.call('PTTL', KEYS[i]), holder, i}
+    return {redis.call('PTTL', KEYS[i]), cut_value(holder), i}
   end
   free[i] = not holder
 end

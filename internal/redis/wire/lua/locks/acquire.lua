@@ -82,6 +82,9 @@ local granted = {}
 -- first_reader has, by key, the first reader that got in while any reader may join. later_readers has
 -- the readers after it, which one ZADD adds at the end.
 local first_reader, later_readers = {}, {}
+-- large_holders has, by key, the values that are too long to report. Reading megabytes takes milliseconds, so the
+-- other locks of the batch do not repeat that.
+local large_holders = {}
 for i = 1, n do
   local key = KEYS[i]
   local value = ARGV[3 * i + 4]
@@ -93,6 +96,8 @@ for i = 1, n do
     holder = abstention
   elseif i <= (set_by_fast_path or 0) then
     holder = value
+  elseif large_holders[key] then
+    holder = large_holders[key]
   elseif string.sub(value, ${reader_mark_position}, ${reader_mark_position}) == '~' then
     for_reader = true
     if first_reader[key] then
@@ -109,7 +114,10 @@ for i = 1, n do
   if holder and type(holder) == 'table' then
     replies[i] = holder
   elseif holder ~= nil and holder ~= value then
-    replies[i] = {redis.call('PTTL', key), holder or ''}
+    replies[i] = {redis.call('PTTL', key), cut_value(holder) or ''}
+    if holder and replies[i][2] ~= holder then
+      large_holders[key] = holder
+    end
   elseif first_reader[key] then
     replies[i] = replies[first_reader[key]]
   elseif not fencing then

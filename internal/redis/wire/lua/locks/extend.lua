@@ -103,7 +103,7 @@ local function extend(key, value, ttl, counter, token, repair)
       if may_repair then
         expect_repair(key, ttl)
       end
-      return {redis.call('PTTL', key), holder, lacks_floor and 1 or 0}
+      return {redis.call('PTTL', key), cut_value(holder), lacks_floor and 1 or 0}
     elseif not may_repair then
       return {-2, '', lacks_floor and 1 or 0}
     end

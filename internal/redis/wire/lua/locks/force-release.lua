@@ -44,7 +44,7 @@ end
 for _, value in ipairs(forced) do
   unlist_long_lock(key, value, forced_mark)
   remove_entry_of(placeholders_key, key, value, forced_mark)
-  publish(value, 'forced', key, value, '0', '')
+  publish(value, 'forced', key, cut_value(value), '0', '')
 end
 if frees_key then
   wake_waiters(key)

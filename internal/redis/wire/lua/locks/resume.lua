@@ -29,7 +29,7 @@ if not holds_old and not holds_key(key, value) then
   if type(replacement) == 'string' and holds_key(key, replacement) then
     return {'resuming'}
   end
-  return {redis.call('PTTL', key), redis.call('GET', key) or ''}
+  return {redis.call('PTTL', key), cut_value(redis.call('GET', key)) or ''}
 end
 allow_writes_when_full(key)
 -- The old value stays listed until its release, because a failed Resume restores it.

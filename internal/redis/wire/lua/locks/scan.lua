@@ -16,8 +16,7 @@ local is_allowed = redis.acl_check_cmd or function() return true end
 -- values would stall the server. STRLEN is not among the required permissions, so it may be denied.
 local function is_short(key)
   local size = is_allowed('STRLEN', key) and redis.pcall('STRLEN', key)
-  -- The metadata in a value is at most 1024 bytes long.
-  return type(size) ~= 'number' or size < 2000
+  return type(size) ~= 'number' or size <= ${max_whole_value}
 end
 
 -- is_readers_marker also accepts the marker of another namespace, whose readers hold the key all the same.

@@ -18,6 +18,9 @@ local ticket = ARGV[2]
 local value = value_of(own_entry)
 local for_reader = is_reader(value)
 local holder = redis.call('GET', key)
+if holder ~= value then
+  holder = cut_value(holder)
+end
 local left = holder and redis.call('PTTL', key) or -2
 
 -- is_first returns true if nobody waits before this waiter. A reader does not count other readers.

@@ -32,6 +32,6 @@ local next_entry = successor(queue, 0)
 if not holder and next_entry ~= '' or (not holder or holder == readers_marker) and next_entry == '' and not is_reader(value) then
   wake_waiters(key)
 elseif holder and holder ~= readers_marker and next_entry ~= '' then
-  publish(holder, 'waits', key, holder, '0', next_entry)
+  publish(holder, 'waits', key, cut_value(holder), '0', next_entry)
 end
 return was_queued and 1 or 0

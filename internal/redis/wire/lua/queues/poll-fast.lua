@@ -21,7 +21,7 @@ local function poll_fast(keys, argv, ask_replicas, read_info, read_epoch_fields,
   if argv[2] ~= '0' or #argv[7] > 1 or second_entry or own and not is_single_writer(own) then
     return nil
   end
-  local holder = call('GET', key)
+  local holder = cut_value(call('GET', key))
   if not holder or string.find(holder, '${readers_marker}', 1, true) then
     return nil
   end

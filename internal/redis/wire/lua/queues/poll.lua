@@ -31,7 +31,7 @@ local queue = KEYS[2]
 local locker = ARGV[1]
 local slots = tonumber(ARGV[2])
 local abstention, floor = guard(KEYS[3], ARGV[3], ARGV[4], ARGV[5])
-local holder = slots == 0 and redis.call('GET', key) or ''
+local holder = slots == 0 and cut_value(redis.call('GET', key)) or ''
 
 -- run_in_chunks runs a command on the queue with a list of any length, although unpack takes only a
 -- few thousand values. It returns the first error, or nil.
