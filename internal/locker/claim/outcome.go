@@ -175,7 +175,9 @@ func (c *Claim) CheckReleased(ctx context.Context) (bool, error) {
 	oldValue := c.replacedValue()
 	withOldValue := 0
 	for i, reply := range t.Replies {
-		if t.Votes[i] == quorum.Refused && oldValue != "" && reply.Holder == oldValue {
+		// A long value of another library is reported in part. A false match only keeps the lock from counting as released.
+		mayBeOldValue := reply.Holder == oldValue || reply.Holder == protocol.CutValue(oldValue)
+		if t.Votes[i] == quorum.Refused && oldValue != "" && mayBeOldValue {
 			withOldValue++
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/quorum"
 )
 
 // Replies are written with one letter per node, or a dot for no reply yet:
@@ -288,6 +289,21 @@ func TestCheckReleasedCountsTheValueThatAResumeReplaces(t *testing.T) {
 			require.Equal(f, "released and known", fmt.Sprint(released, isKnown), want)
 		})
 	}
+}
+
+func TestCheckReleasedRecognisesACutValueThatAResumeReplaces(t *testing.T) {
+	old := strings.Repeat("x", 2*protocol.MaxWholeValue)
+	runWithNodes(t, "a long value", 1, func(f *fixture) {
+		c := f.New(protocol.Resume{Key: "x", Value: "new", OldValue: old, TTL: shortTTL}.Request(), nil)
+		var released bool
+		result := startCall(func() (err error) {
+			released, err = c.CheckReleased(f.Context())
+			return err
+		})
+		f.nodes[0].answer(node.Reply{Vote: quorum.Refused, Holder: protocol.CutValue(old)})
+		require.NoError(f, <-result)
+		require.Equal(f, "released", released, false)
+	})
 }
 
 // Replies, one per node: G = granted, R = refused, E = refused after data loss. Sent requests are listed as
