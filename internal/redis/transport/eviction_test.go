@@ -135,18 +135,19 @@ func TestPolicyThatNewConnectionsDoNotSee(t *testing.T) {
 // server holds about 40 MB, so a tenth of its memory is over 4 MB. Embedded servers do not measure their memory.
 func TestPlaceholdersAreCopiedOnlyIfTheyFit(t *testing.T) {
 	t.Parallel()
-	const short, few, many = 95, 500, 4000
+	const short, few, many = 5, 500, 4000
 	for name, c := range map[string]struct {
 		policy       string
 		listed, free int
 		fits         bool
 	}{
-		"many, with a tenth free": {"volatile-lru", 2 * many, 6 << 20, true},
-		"many, with less free":    {"volatile-lru", many, 3 << 20, false},
-		"few, with less free":     {"volatile-lru", few, 3 << 20, true},
-		"a short list, when full": {"allkeys-lru", short, 90 << 10, true},
-		"few, on a full node":     {"allkeys-lru", few, 200 << 10, false},
-		"without evictions":       {"noeviction", few, 200 << 10, true},
+		"many, with a tenth free":                    {"volatile-lru", 2 * many, 6 << 20, true},
+		"many, with less free":                       {"volatile-lru", many, 3 << 20, false},
+		"few, with less free":                        {"volatile-lru", few, 3 << 20, true},
+		"a short list, with room":                    {"allkeys-lru", short, 2 << 20, true},
+		"a short list, without room for the scripts": {"allkeys-lru", short, 300 << 10, false},
+		"few, on a full node":                        {"allkeys-lru", few, 200 << 10, false},
+		"without evictions":                          {"noeviction", few, 200 << 10, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			list := newPagedList(newRealFixture(t, testnode.Args("--maxmemory", "1gb", "--maxmemory-policy", "volatile-lru")), true)

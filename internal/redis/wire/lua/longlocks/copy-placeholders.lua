@@ -11,19 +11,19 @@
 -- ARGV[4…]    for each placeholder: its value, the ms that it has left, and the number of its key's counter
 -- Result      0 if it is another copy's turn, else 1; or an error if the node is too full for a copy
 
--- short_list is the number of placeholders that even a full node restores. A cache stays at its memory limit, and
--- should still keep the holds of a few daily jobs.
-local short_list = 100
+-- script_reserve is the memory in bytes that the scripts of a catch-up may need, however few placeholders there are.
+-- Since Redis 7.4 the Lua heap counts as used memory, and its garbage alone can reach 600 KB.
+local script_reserve = 1024 * 1024
 
 local function lists_more_than(count)
   return #redis.call('ZREVRANGE', placeholders_key, count, count) > 0
 end
 
 -- is_too_full returns true if a copy is likely to cause an eviction, which would start another quarantine and another
--- copy. A copy may proceed while a tenth of the memory is free, or a kilobyte for each entry of the list. With the
--- witness guard, read_info returns nothing, and the node is never too full.
+-- copy. Besides the reserve, a copy needs a kilobyte for each entry of the list, but at most a tenth of the memory. With
+-- the witness guard, read_info returns nothing, and the node is never too full.
 local function is_too_full()
-  if ARGV[3] == '' or not lists_more_than(short_list) then
+  if ARGV[3] == '' then
     return false
   end
   local memory = read_info('memory')
@@ -32,13 +32,13 @@ local function is_too_full()
   if not used or not limit or string.find(memory, '\nmaxmemory_policy:noeviction', 1, true) then
     return false
   end
-  local free = math.max(0, limit - used)
-  return free < limit / 10 and lists_more_than(math.floor(free / 1024))
+  local spare = limit - used - script_reserve
+  return spare < 0 or spare < limit / 10 and lists_more_than(math.floor(spare / 1024))
 end
 
 -- This check comes before the turn is taken, because a full node would evict that key too.
 if ARGV[2] ~= '0' and is_too_full() then
-  return redis.error_reply('FULL too little free memory to restore minimum holds')
+  return redis.error_reply('FULL too little free memory to restore minimum holds: free some memory or raise maxmemory')
 end
 
 local copier_key = namespace .. '${placeholder_turn}'
