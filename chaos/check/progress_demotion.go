@@ -18,11 +18,20 @@ const (
 	demotionAgeDivisor = 8
 	// longerTimeoutDivisor determines by how much the timeout of a demoted call may exceed the timeout that was missed.
 	longerTimeoutDivisor = 8
-	// lateGrantDivisor determines how little time a holder must have had left when it acquired, for its release to be a
-	// suspected miss.
-	lateGrantDivisor = 2
-	// cleanupDivisor determines how soon after its deadline that holder must release.
-	cleanupDivisor = 32
+)
+
+// releaseRule describes a release near the holder's deadline. Each number divides the call's timeout.
+type releaseRule struct {
+	// timeLeftDivisor determines how little time the holder must have had left when it acquired.
+	timeLeftDivisor time.Duration
+	// overrunDivisor determines how soon after its deadline the holder must release.
+	overrunDivisor time.Duration
+}
+
+var (
+	certainMiss = releaseRule{timeLeftDivisor: 16, overrunDivisor: 500}
+	// suspectedMiss counts only if it repeats.
+	suspectedMiss = releaseRule{timeLeftDivisor: 2, overrunDivisor: 32}
 )
 
 // miss is a missed deadline. Its interval lasts from the deadline until all Lockers have been notified.
@@ -55,7 +64,11 @@ func (cc *callChecker) missesOf(calls []*call) (misses []miss) {
 		case !c.mayBeDemoted():
 		case c.timedOutInQueue():
 			misses = append(misses, cc.missKnownAt(c, c.Return))
-		case c.releasedAtDeadline(last):
+		case certainMiss.matches(c, last):
+			misses = append(misses, cc.missKnownAt(c, last.Freed))
+			// The library has measured the release more exactly, and may only have suspected a miss.
+			fallthrough
+		case suspectedMiss.matches(c, last):
 			suspected = append(suspected, cc.missKnownAt(c, last.Freed))
 		}
 	}
@@ -97,12 +110,12 @@ func (c *call) timedOutInQueue() bool {
 	return c.gaveUp() && c.Return >= c.Call+c.Timeout && !waitsAsSet
 }
 
-// releasedAtDeadline reports whether the call has acquired late and released just after its deadline, which is a
-// suspected miss. last is the record of the release, which differs from c after a Downgrade.
-func (c *call) releasedAtDeadline(last *call) bool {
+// matches reports whether a call has acquired late and released just after its deadline. last is the record of the
+// release, which differs from c after a Downgrade.
+func (r releaseRule) matches(c, last *call) bool {
 	deadline := c.Call + c.Timeout
-	acquiredLate := !c.gaveUp() && c.served >= deadline-c.Timeout/lateGrantDivisor
-	return acquiredLate && last.Freed >= deadline && last.End <= deadline+c.Timeout/cleanupDivisor
+	acquiredLate := !c.gaveUp() && c.served >= deadline-c.Timeout/r.timeLeftDivisor
+	return acquiredLate && last.Freed >= deadline && last.End <= deadline+c.Timeout/r.overrunDivisor
 }
 
 // followsOneOf reports whether a call can have learned of another call's suspected miss while it waited. The library
