@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"regexp"
 	"runtime"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -173,7 +173,8 @@ func (r *run) measureQuorumLoss(column string, s subject) {
 		took.Took = append(took.Took, time.Since(began))
 		named := errors.Is(err, redlock.ErrNoQuorum)
 		for i, node := range s.fleet.Nodes() {
-			named = named && strings.Contains(err.Error(), "node "+node.Addr()+":") == (i >= 2)
+			nodeName := regexp.MustCompile(" " + regexp.QuoteMeta(node.Addr()) + "[,:]")
+			named = named && nodeName.MatchString(err.Error()) == (i >= 2)
 		}
 		if err == nil {
 			n.add("locked", 1)

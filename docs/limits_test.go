@@ -1,19 +1,13 @@
 package docs_test
 
 import (
-	"errors"
 	"fmt"
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/history"
-	"github.com/quorumlock/redlock/internal/test/require"
-	"github.com/quorumlock/redlock/multilock"
-	"github.com/quorumlock/redlock/redlock"
-	"github.com/quorumlock/redlock/redlocktest"
 )
 
 // assertLimitDocumented checks that the page at path has a table row for input whose second cell begins with limit.
@@ -32,52 +26,6 @@ func withCommas(n int) string {
 		return strconv.Itoa(n)
 	}
 	return fmt.Sprintf("%s,%03d", withCommas(n/1000), n%1000)
-}
-
-// The library accepts each input at its documented limit, and returns ErrConfig just above it.
-func TestLimitsOfTheLibrary(t *testing.T) {
-	ctx := t.Context()
-	locker, err := redlock.Open(redlocktest.New(t, 1).URLs(), redlock.WithTTL(time.Minute), redlock.WithNodeTimeout(20*time.Second))
-	require.NoError(t, err)
-	defer locker.Close()
-	require.NoError(t, locker.Bootstrap(ctx))
-	const year = 365 * 24 * time.Hour
-	for _, c := range []struct {
-		input, limit string
-		maximum      int
-		tryLock      func(n int) (any, error)
-	}{
-		{"Lock name", "1 byte to 64 KiB", 64 << 10, func(n int) (any, error) {
-			return locker.TryLock(ctx, strings.Repeat("x", n))
-		}},
-		{"`Meta`", "1,024 bytes", 1024, func(n int) (any, error) {
-			return locker.TryLock(ctx, "meta", redlock.Meta(strings.Repeat("x", n)))
-		}},
-		{"Permits per semaphore", "1 to 10,000", 10_000, func(n int) (any, error) {
-			return locker.Semaphore("permits", n).TryAcquire(ctx)
-		}},
-		{"Permits per multi-lock", "1 to 100", 100, func(n int) (any, error) {
-			return multilock.Permits(locker.Semaphore("several", 200), n).TryLock(ctx)
-		}},
-		{"Names in a multi-lock, per Locker", "1 to 100", 100, func(n int) (any, error) {
-			var names []string
-			for i := range n {
-				names = append(names, strconv.Itoa(i))
-			}
-			return multilock.New(locker, names...).TryLock(ctx)
-		}},
-		{"`MinHold`", "0 to 100 years", 100, func(n int) (any, error) {
-			return locker.TryLock(ctx, "minhold", redlock.MinHold(time.Duration(n)*year))
-		}},
-	} {
-		assertLimitDocumented(t, "docs/reference.md", c.input, c.limit)
-		if _, err := c.tryLock(c.maximum + 1); !errors.Is(err, redlock.ErrConfig) {
-			t.Errorf("%s beyond its limit: %.200v", c.input, err)
-		}
-		if _, err := c.tryLock(c.maximum); err != nil {
-			t.Errorf("%s at its limit: %.200v", c.input, err)
-		}
-	}
 }
 
 // The documented limits of chaos plans and histories match the constants. The packages that define the constants test

@@ -100,7 +100,7 @@ func (t *Table) checkGrants(grants []grant, upsert upsertFunc) error {
 			err = errNoToken
 		}
 		if err != nil {
-			return fmt.Errorf("fence: check %.100q in %s table %s: %w", g.name, t.dialect, t.name, err)
+			return fmt.Errorf("fence: check %.100q in %s table %.200s: %w", g.name, t.dialect, t.name, err)
 		}
 		if highest > int64(g.token) {
 			return fmt.Errorf("%w: %.100q: token %d is below %d (if new holders fail too,"+

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorumlock/redlock/internal/limits"
 	"github.com/quorumlock/redlock/internal/opaque"
 	"github.com/quorumlock/redlock/leader"
 	"github.com/quorumlock/redlock/multilock"
@@ -41,7 +42,7 @@ type Holder interface {
 
 // Remote returns a Holder for a lock that is held elsewhere, for example by the sender of a request, by redlock exec,
 // or after [redlock.Lock.Detach]. name and token are the Name and Token of one exclusive [redlock.Lock]. Never send the
-// token of a shared lock or a permit.
+// token of a shared lock or a permit. Like any lock name, name is limited to 64 KiB.
 //
 // For a multi-lock, begin your own transaction and pass each of its Locks to [Table.Check], before any read and in
 // ascending order of their names. Limit its idle time; see "Suspended transactions" in the package documentation.
@@ -116,6 +117,9 @@ var errNoName = configError("the lock is nil or its name is empty: check the err
 // validate returns an error if the grant's token cannot order the holders of its name. It runs after the token has been
 // read, so that a concurrent Downgrade cannot make a shared lock's token pass for an exclusive one.
 func (g grant) validate() error {
+	if err := limits.CheckLength("lock name", g.name, limits.NameBytes); err != nil {
+		return configError(err.Error())
+	}
 	switch {
 	case g.name == "":
 		return errNoName

@@ -31,7 +31,7 @@ func (t *Table) checkSearchPath(ctx context.Context) error {
 	}
 	path, err := t.readSearchPath(ctx)
 	if err != nil {
-		return fmt.Errorf("fence: create table %s: read the search path: %w", t.name, err)
+		return fmt.Errorf("fence: create table %.200s: read the search path: %w", t.name, err)
 	}
 	if !path.isAmbiguous() {
 		return nil

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/excerpt"
+	"github.com/quorumlock/redlock/internal/limits"
 	"github.com/quorumlock/redlock/redlock"
 )
 
@@ -41,7 +43,7 @@ type Option func(*Table)
 
 // WithTable sets the name of the table, optionally with a schema as in "billing.fences". The default is
 // "redlock_fences". The name is not quoted, so it must not be a reserved word. On PostgreSQL, you can quote the schema
-// yourself, as in `"Tenant-1".fences`.
+// yourself, as in `"Tenant-1".fences`. New accepts up to 64 KiB, but most databases allow only about 64 bytes.
 //
 // Include the schema if connections that write the same data have different default databases on MySQL, or search paths
 // without a common schema on PostgreSQL.
@@ -85,11 +87,14 @@ func New(db *sql.DB, dialect Dialect, opts ...Option) (*Table, error) {
 	}
 	if _, isKnown := statementsByDialect[dialect]; !isKnown {
 		return nil, configError(fmt.Sprintf(
-			"unknown dialect %q: use fence.PostgreSQL, fence.MySQL (also for MariaDB) or fence.SQLite", dialect))
+			"unknown dialect %.100q: use fence.PostgreSQL, fence.MySQL (also for MariaDB) or fence.SQLite", dialect))
+	}
+	if err := limits.CheckLength("the table name", t.name, limits.NameBytes); err != nil {
+		return nil, configError(err.Error())
 	}
 	if !tableNamePattern.MatchString(t.name) {
-		return nil, configError(fmt.Sprintf("invalid table name %q: use NAME or SCHEMA.NAME,"+
-			" with ASCII letters, digits and underscores, and no leading digit", t.name))
+		return nil, configError(fmt.Sprintf("invalid table name %s: use NAME or SCHEMA.NAME,"+
+			" with ASCII letters, digits and underscores, and no leading digit", excerpt.Quote(t.name)))
 	}
 	if t.idleTimeout != 0 && (t.idleTimeout < time.Millisecond || t.idleTimeout > maxIdleTimeout) {
 		return nil, configError(fmt.Sprintf(
@@ -125,7 +130,7 @@ func (t *Table) Create(ctx context.Context) error {
 	}
 	// The statement requires permission to create tables even if the table exists.
 	if err != nil && !t.exists(ctx) {
-		return fmt.Errorf("fence: create table %s: %w", t.name, err)
+		return fmt.Errorf("fence: create table %.200s: %w", t.name, err)
 	}
 	return nil
 }

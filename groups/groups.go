@@ -44,12 +44,12 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/limits"
 	"github.com/quorumlock/redlock/internal/locker/acquire"
 	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/internal/locker/fleet"
 	"github.com/quorumlock/redlock/internal/locker/settings"
 	"github.com/quorumlock/redlock/internal/opaque"
-	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/address"
 	"github.com/quorumlock/redlock/multilock"
 	"github.com/quorumlock/redlock/redlock"
@@ -69,7 +69,7 @@ type Groups struct {
 // A single cluster URL provides the nodes for all groups. Any other list is divided into equal parts, starting with
 // group 0. For example, six URLs with ?groups=2 form two groups of three nodes.
 //
-// The options apply to every Locker. Open returns the same errors as redlock.Open.
+// The options apply to every Locker. Open returns the same errors as redlock.Open, whose limits apply to the whole list.
 func Open(urls []string, opts ...redlock.Option) (*Groups, error) {
 	addresses, _ := address.ParseList(urls) // redlock.Open reports invalid addresses together with invalid options.
 	return New(address.GroupCount(addresses), func(_ int, inGroup redlock.Option) (*redlock.Locker, error) {
@@ -93,8 +93,8 @@ func Open(urls []string, opts ...redlock.Option) (*Groups, error) {
 //
 // The returned Groups takes ownership of the Lockers. If New fails, it closes any Lockers that were already created.
 func New(count int, newLocker func(group int, inGroup redlock.Option) (*redlock.Locker, error)) (*Groups, error) {
-	if count < 1 || count > protocol.MaxGroups {
-		return nil, errs.Config([]error{fmt.Errorf("invalid group count %d: must be between 1 and %d", count, protocol.MaxGroups)})
+	if count < 1 || count > limits.Groups {
+		return nil, errs.Config([]error{fmt.Errorf("invalid group count %d: must be between 1 and %d", count, limits.Groups)})
 	}
 	if newLocker == nil {
 		return nil, errs.Because(errs.ErrConfig, "the newLocker function is nil")
@@ -141,6 +141,9 @@ func (g *Groups) add(locker *redlock.Locker, wanted settings.Group) error {
 // For returns the Locker responsible for the lock, semaphore or election with the given name. Each Locker rejects names
 // that belong to other groups with [redlock.ErrConfig].
 func (g *Groups) For(name string) *redlock.Locker {
+	if len(name) > keyspace.MaxSlotNameBytes {
+		return g.lockers[0] // Every Locker rejects this name, and finding its group could take long.
+	}
 	return g.lockers[g.keys.GroupOf(name, len(g.lockers))]
 }
 
@@ -240,7 +243,7 @@ func (g *Groups) shutDownAll(shutDown func(*redlock.Locker) error) error {
 		}
 	}
 	if names == nil {
-		return errors.Join(failures...)
+		return errs.Join(failures...)
 	}
 	slices.Sort(names)
 	return &redlock.UnreleasedError{Names: names, Err: errs.Join(failures...)}
@@ -257,7 +260,7 @@ func (g *Groups) forEach(f func(*redlock.Locker) error) error {
 	if len(failures) == 1 {
 		return failures[0]
 	}
-	return errors.Join(failures...)
+	return errs.Join(failures...)
 }
 
 // nameGroup adds the number of a group to its error, unless it is the only group.

@@ -12,11 +12,10 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/groups"
+	_ "github.com/quorumlock/redlock/internal/test/racecrash" // prevents synctest crashes under -race
 	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
-
-	_ "github.com/quorumlock/redlock/internal/test/racecrash" // prevents synctest crashes under -race
 )
 
 // runWithThreeFleets runs a test in a synctest bubble, with three fleets of three embedded nodes each.
@@ -318,7 +317,7 @@ func TestShutdownNamesTheLocksOfAllGroups(t *testing.T) {
 		defer cancel()
 
 		err := g.Shutdown(ctx)
-		requireErrorWithText(t, err, context.DeadlineExceeded, "group 0: ", "group 1: ")
+		requireErrorWithText(t, err, context.DeadlineExceeded, "groups 0, 1: ")
 		unreleased, ok := errors.AsType[*redlock.UnreleasedError](err)
 		if !ok || !slices.Equal(unreleased.Names, slices.Sorted(slices.Values(names[:2]))) {
 			t.Errorf("%v does not name exactly %q", err, names[:2])

@@ -7,6 +7,9 @@ import (
 	"fmt"
 	"regexp"
 	"strconv"
+
+	"github.com/quorumlock/redlock/internal/excerpt"
+	"github.com/quorumlock/redlock/internal/limits"
 )
 
 // ErrDeposed is returned by [FenceSQL], [FencePgx] and [FenceRedis] if the data store has already seen a fencing token
@@ -84,11 +87,14 @@ func fenceTable(table string, token uint64, exec func(string) (int64, error), qu
 	if token == 0 {
 		return errZeroToken
 	}
-	if !tableNamePattern.MatchString(table) {
-		return fmt.Errorf("leader: invalid table name %q: use only ASCII letters, digits, underscores and dots,"+
-			" starting with a letter or underscore", table)
+	if err := limits.CheckLength("leader: the table name", table, limits.NameBytes); err != nil {
+		return err
 	}
-	wrapError := func(err error) error { return fmt.Errorf("leader: fence %s: %w", table, err) }
+	if !tableNamePattern.MatchString(table) {
+		return fmt.Errorf("leader: invalid table name %s: use only ASCII letters, digits, underscores and dots,"+
+			" starting with a letter or underscore", excerpt.Quote(table))
+	}
+	wrapError := func(err error) error { return fmt.Errorf("leader: fence %.200s: %w", table, err) }
 
 	// The token is inlined in the statements, because placeholder syntax differs between databases. Incrementing the
 	// writes column makes every update change the row, because MySQL does not count unchanged rows as affected.
@@ -108,7 +114,7 @@ func fenceTable(table string, token uint64, exec func(string) (int64, error), qu
 		}
 		if totalRows == 0 {
 			return wrapError(fmt.Errorf(
-				"the table has no rows: add one with INSERT INTO %s (token, writes) VALUES (0, 0)", table))
+				"the table has no rows: add one with INSERT INTO %.200s (token, writes) VALUES (0, 0)", table))
 		}
 		return ErrDeposed
 	}

@@ -43,7 +43,7 @@ func (lock *Lock) Reason() error {
 		return err
 	}
 	lost := lock.lifetime.ending.Load().member
-	return errs.Detail(redlock.ErrLost, fmt.Errorf("%q", lost.Name()), lost.LossError())
+	return errs.Detail(redlock.ErrLost, errors.New(errs.Quote(lost.Name())), lost.LossError())
 }
 
 // Context returns a context that is cancelled when the multi-lock is released or lost or a member's Locker begins to
@@ -148,10 +148,10 @@ func (lock *Lock) forEachLock(f func(*held.Handle) error) error {
 func (lock *Lock) joinErrors(results []error) error {
 	for i, err := range results {
 		if err != nil {
-			results[i] = fmt.Errorf("%q: %w", lock.handles[i].Name(), err)
+			results[i] = fmt.Errorf("lock %s: %w", errs.Quote(lock.handles[i].Name()), err)
 		}
 	}
-	return errors.Join(results...)
+	return errs.Join(results...)
 }
 
 // Unlock releases all members and waits for confirmation in the same way as [redlock.Lock.Unlock]. It attempts every

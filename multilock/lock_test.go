@@ -84,7 +84,7 @@ func TestUnlockReleasesAll(t *testing.T) {
 		b.Node(1).Kill()
 		err := lock.Unlock(t.Context())
 		t.requireErrorIsOnly(err, redlock.ErrNoQuorum)
-		t.assertTrue(strings.Count(err.Error(), "\n") == 1, "want two errors: %v", err)
+		t.assertTrue(strings.HasPrefix(err.Error(), `locks "lock:x", "lock:y": `), "want the errors of two locks: %v", err)
 		t.assertKeysReleased()
 
 		cancelled, cancel := context.WithCancel(t.Context())

@@ -47,7 +47,8 @@ func New(locker *redlock.Locker, names ...string) *Set {
 	return &Set{names: copies, acquirerOfName: acquirerOfName}
 }
 
-// Join creates a Set of locks that spans several Lockers.
+// Join creates a Set of locks that spans several Lockers. It accepts up to 1,000 Lockers and 10,000 members, with up to
+// 100 members per Locker; otherwise Lock and TryLock return ErrConfig.
 //
 // The same name can be used with more than one Locker, provided that the Lockers have different nodes. If they have the
 // same nodes, the members refer to the same lock, which cannot be acquired twice, so Lock and TryLock return ErrConfig.

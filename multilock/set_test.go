@@ -143,7 +143,7 @@ func TestInvalidNamesAndOptions(t *testing.T) {
 			[]redlock.LockOption{redlock.Lease(-1), redlock.Wait(-1)},
 			"lock name is empty", `duplicate lock name "a"`, `duplicate lock name "b"`, `"redlock:epoch"`, "Lease -1ns", "Wait -1ns")
 		requireConfigErrors(multilock.New(locker, append(lockNames(100), "")...), nil,
-			"too many lock names (101)", "100", "lock name is empty")
+			"too many lock names (101)", "100 per Locker", "lock name is empty")
 		requireConfigErrors(multilock.New(locker, "a"), []redlock.LockOption{redlock.Reentrant()}, "Reentrant")
 		requireConfigErrors(multilock.New(nil, "a", ""), nil, `the Locker for lock "a" is nil`, `the Locker for lock "" is nil`)
 		requireConfigErrors(multilock.Join(on(locker, "a"), on(b.locker, ""), on(locker, "a"), on(nil, "b")),

@@ -25,7 +25,7 @@ import (
 //   - [ErrNoQuorum] if too few nodes responded. The release is retried in the background for the Locker's TTL or
 //     [Locker.MaxTTL], whichever is longer. If the lock would outlast this period, call Release until it returns nil or
 //     ErrLost.
-//   - [ErrConfig] if the name or value is invalid.
+//   - [ErrConfig] if the name or value is invalid. A value is limited to 64 MiB.
 //   - [ErrClosed] if the Locker has been closed.
 func (l *Locker) Release(ctx context.Context, name, value string) error {
 	defer runtime.KeepAlive(l)
@@ -53,7 +53,7 @@ func (l *Locker) Release(ctx context.Context, name, value string) error {
 //   - [ErrNoQuorum] if too few nodes responded in time. The lock lasts at least as long as it did before, and the call
 //     can be retried. Quarantined nodes confirm an extension only if ttl does not exceed [Locker.MaxTTL].
 //   - An error matching ctx.Err() if ctx is cancelled.
-//   - [ErrConfig] if the name, value or ttl is invalid.
+//   - [ErrConfig] if the name, value or ttl is invalid. A value is limited to 64 MiB.
 //   - [ErrClosed] if the Locker has been closed.
 //
 // The value can belong to an exclusive or shared lock, but not to a semaphore permit. Values written by redsync or

@@ -1,7 +1,6 @@
 package redlock
 
 import (
-	"errors"
 	"fmt"
 
 	"github.com/redis/go-redis/v9"
@@ -18,7 +17,7 @@ import (
 func checkClientType(s *settings.Locker, client redis.UniversalClient) error {
 	inner := userclient.Unwrap(client)
 	if isNil(inner) {
-		return errors.New("the client is nil")
+		return errNilClient
 	}
 	if s.BestEffort {
 		return nil

@@ -9,6 +9,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/internal/limits"
 	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/internal/locker/settings"
 	"github.com/quorumlock/redlock/internal/redis/cluster"
@@ -21,7 +22,7 @@ import (
 type ClusterOptions struct {
 	// Voters is the number of hash slots used as nodes. It defaults to 3 and must be the same for all clients. With 5
 	// voters, a cluster of five or more masters tolerates two master failures. A cluster with fewer than three masters
-	// requires a value of 1, in which case a failover can allow two clients to hold the same lock.
+	// requires a value of 1, in which case a failover can allow two clients to hold the same lock. The maximum is 100.
 	Voters int
 	// ClusterNodeTimeout is the servers' cluster-node-timeout setting, which affects the length of a quarantine. If it
 	// is 0, the setting is read with CONFIG GET, which most managed services disable. A value that is too low is
@@ -55,8 +56,8 @@ type ClusterOptions struct {
 // With [WithBestEffort], voters are not used. The cluster is treated as a single node as in New, the lock name is used
 // as the key, and requests are sent through the client.
 //
-// NewCluster returns the same errors as New. It also returns [ErrConfig] if the hash slots are spread over too few
-// masters, or if cluster-node-timeout cannot be read from the cluster.
+// NewCluster returns the same errors as New. It also returns [ErrConfig] if the client has more than 5,000 Addrs, if the
+// hash slots are spread over too few masters, or if cluster-node-timeout cannot be read from the cluster.
 //
 // [additional requirements]: https://github.com/quorumlock/redlock/blob/main/docs/safety.md#redis-cluster
 // [migration guide]: https://github.com/quorumlock/redlock/blob/main/docs/migration.md#migrating-on-redis-cluster
@@ -114,13 +115,16 @@ func newWithVoters(client *redis.ClusterClient, clusterOptions ClusterOptions, s
 	return review.logWarnings(l, err)
 }
 
-// checkClusterClient refuses a client that cannot reach any server.
+// checkClusterClient refuses a client that cannot reach any server, or has too many seeds.
 func checkClusterClient(client *redis.ClusterClient) []error {
 	switch {
 	case client == nil:
-		return []error{errors.New("the client is nil")}
+		return []error{errNilClient}
 	case len(client.Options().Addrs) == 0 && client.Options().ClusterSlots == nil:
 		return []error{errors.New("the client has no Addrs: specify the host:port of at least one cluster server")}
+	}
+	if err := limits.CheckCount("Addrs in the client", len(client.Options().Addrs), limits.Hosts); err != nil {
+		return []error{err}
 	}
 	return nil
 }
@@ -131,6 +135,6 @@ func checkNamespaceOfCluster(s *settings.Locker) []error {
 		return nil
 	}
 	return []error{fmt.Errorf(
-		`the namespace %q contains "{", which would map all nodes to the same hash slot: remove the braces`,
-		s.Keys.Namespace)}
+		`the namespace %s contains "{", which would map all nodes to the same hash slot: remove the braces`,
+		errs.Quote(string(s.Keys.Namespace)))}
 }

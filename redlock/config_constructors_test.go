@@ -61,7 +61,7 @@ func TestEveryConstructorReportsAllProblems(t *testing.T) {
 		}
 	}
 	assertConfigError("no nodes")(redlock.NewClients(nil, badTTL))
-	assertConfigError("node 2: the client is nil", "node 3: the client is nil", "not: node 1", "2 node names for 3")(
+	assertConfigError("; nodes 2, 3: the client is nil", "not: node 1", "2 node names for 3")(
 		redlock.NewClients([]node.Client{newModelServer(0), nil, (*modelServer)(nil)}, badTTL, twoNames))
 	assertConfigError("node 1: the client is nil",
 		"2 node names for 1")(redlock.New([]redis.UniversalClient{nil}, badTTL, twoNames))

@@ -92,8 +92,7 @@ func TestAllConfigErrorsAreReportedTogether(t *testing.T) {
 		ring,
 		(*redis.Ring)(nil),
 	}, bad...)),
-		"node 1: the client is nil", "node 2: the client is nil", "node 3: the client is nil", "node 4: a Ring",
-		"node 5: the client is nil")
+		"nodes 1, 2, 3, 5: the client is nil", "node 4: a Ring")
 	assertAllReported(errOf(redlock.NewNodes([]node.Node{nil, c.links[0], nil, (*node.Redis)(nil)}, bad...)), "node 1 is nil",
 		"node 3 is nil", "node 4 is nil")
 	err := errOf(redlock.Open([]string{"", "redis://127.0.0.1:1", "http://127.0.0.1", "redis://127.0.0.1:x"}, bad...))

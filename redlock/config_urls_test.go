@@ -103,7 +103,7 @@ func TestOpenUnreachable(t *testing.T) {
 		c := (&client{fleet: &fleet{T: t}}).mustOpen(redlock.Open([]string{"redis://127.0.0.1:1", url}))
 		err := errOf(c.Inspect(background, "x")) // It waits for both.
 		c.assertErrorIs(err, redlock.ErrNoQuorum)
-		c.assertErrorContains(err, "node 127.0.0.1:1: ", "node "+addr+": ")
+		c.assertErrorContains(err, " 127.0.0.1:1", " "+addr+": ")
 		c.assertErrorIs(c.acquireErr(tryLock), redlock.ErrNoQuorum)
 		c.assertNoError(c.Close())
 	}

@@ -3,6 +3,7 @@ package redlock
 import (
 	"fmt"
 
+	"github.com/quorumlock/redlock/internal/excerpt"
 	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/internal/nodeerror"
 )
@@ -11,6 +12,9 @@ import (
 // the lock name, quoted and truncated to 100 bytes, so names should not contain secrets. For a multi-lock, it names
 // a lock that is held, or else up to three of the requested locks. Errors about an invalid argument or a closed Locker
 // may omit the name.
+//
+// A message names identical node errors once, and shortens a long list to a few examples and a count. [errors.Is] and
+// [errors.As] still examine every cause.
 var (
 	// ErrHeld indicates that another client holds the lock or is currently acquiring it. It is returned only when
 	// enough nodes responded to establish this.
@@ -43,8 +47,10 @@ var (
 	ErrUnreleased = errs.ErrUnreleased
 	// ErrDuplicateNode indicates that the same server is listed twice, which would give it two votes.
 	ErrDuplicateNode = errs.ErrDuplicateNode
-	// ErrConfig indicates an invalid option, an invalid lock name or a misconfigured node. The error includes every
-	// problem that was found.
+	// ErrConfig indicates an invalid option, an invalid lock name, a misconfigured node, or an input that exceeds its
+	// [limit]. The error includes every problem that was found.
+	//
+	// [limit]: https://github.com/quorumlock/redlock/blob/main/docs/reference.md#limits
 	ErrConfig = errs.ErrConfig
 )
 
@@ -59,7 +65,7 @@ type NodeError struct {
 
 // Error returns the node name followed by the underlying error message.
 func (e *NodeError) Error() string {
-	return "redlock: node " + e.Node + ": " + errs.TextWithoutPrefix(e.Err)
+	return "redlock: node " + excerpt.Host(e.Node) + ": " + errs.TextWithoutPrefix(e.Err)
 }
 
 // Unwrap returns the underlying server or connection error.
@@ -87,7 +93,11 @@ const maxNamesInText = 10
 // Error returns the first few lock names followed by the underlying error message.
 func (e *UnreleasedError) Error() string {
 	shown := min(len(e.Names), maxNamesInText)
-	text := fmt.Sprintf("%v: %q", ErrUnreleased, e.Names[:shown])
+	quoted := make([]string, shown)
+	for i := range quoted {
+		quoted[i] = errs.Quote(e.Names[i])
+	}
+	text := fmt.Sprintf("%v: %v", ErrUnreleased, quoted)
 	if shown < len(e.Names) {
 		text += fmt.Sprintf(" and %d more", len(e.Names)-shown)
 	}

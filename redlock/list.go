@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/limits"
 	"github.com/quorumlock/redlock/internal/locker/broadcast"
 	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/internal/protocol"
@@ -28,9 +29,13 @@ const listPageSize = 256
 // including locks created by other libraries, are omitted. If the database contains large values, grant the Redis user
 // permission to call STRLEN. Without it, List has to read those values, which stalls the server.
 //
-// List is not supported if a ClusterClient was passed to [New].
+// List is not supported if a ClusterClient was passed to [New]. It returns [ErrConfig] if prefix is longer than the name of
+// any permit can be, which is about 128 KiB.
 func (l *Locker) List(ctx context.Context, prefix string) ([]State, error) {
 	defer runtime.KeepAlive(l)
+	if err := limits.CheckLength("the prefix", prefix, keyspace.MaxSlotNameBytes); err != nil {
+		return nil, errs.Detail(ErrConfig, err)
+	}
 	group := l.group()
 	names, noQuorum := scanNames(ctx, group, prefix)
 	if noQuorum != nil && !errors.Is(noQuorum, ErrNoQuorum) {

@@ -5,11 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
-	"slices"
 	"sync"
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/internal/limits"
 	"github.com/quorumlock/redlock/internal/locker/acquire"
 	"github.com/quorumlock/redlock/internal/locker/broadcast"
 	"github.com/quorumlock/redlock/internal/locker/engine"
@@ -51,6 +51,8 @@ func (l *Locker) group() *broadcast.Group { return l.acquirer().Group }
 // errNoClients is the error for an empty list of clients.
 var errNoClients = errors.New("no nodes: pass at least one client (typically three or five)")
 
+var errNilClient = errors.New("the client is nil")
+
 // New creates a Locker from go-redis clients, each connected to an independent master. It accepts a redis.Client for
 // each node, which may use Sentinel, TLS or hooks. For a ClusterClient, use [NewUniversal] instead. New treats a
 // ClusterClient as a single node, and accepts it only with [WithBestEffort] or with both [WithoutRestartGuard] and
@@ -62,6 +64,7 @@ var errNoClients = errors.New("no nodes: pass at least one client (typically thr
 // New checks the identity of every node and can return the following errors:
 //
 //   - [ErrDuplicateNode] if a node is listed twice.
+//   - [ErrConfig] if there are no clients, or more than 1,000.
 //   - [ErrConfig] if a client is a Ring or MultiDBClient and WithBestEffort is not set. These clients automatically
 //     reroute keys to other servers.
 //   - [ErrConfig] if a hook that the Locker would run panics on a sample command. The command is not sent to a server.
@@ -107,6 +110,9 @@ var errNoClients = errors.New("no nodes: pass at least one client (typically thr
 //
 // [additional conditions]: https://github.com/quorumlock/redlock/blob/main/docs/safety.md#failover-behind-one-endpoint
 func New(clients []redis.UniversalClient, opts ...Option) (*Locker, error) {
+	if err := checkNodeCount(len(clients)); err != nil {
+		return nil, err
+	}
 	s, faults := resolveOptions(opts)
 	if len(clients) == 0 {
 		faults = append(faults, errNoClients)
@@ -135,6 +141,9 @@ func New(clients []redis.UniversalClient, opts ...Option) (*Locker, error) {
 // NewClients is like [New], but accepts clients from libraries other than go-redis; see [node.Client]. Unlike New, it
 // takes ownership of the clients, and [Locker.Close] closes them.
 func NewClients(clients []node.Client, opts ...Option) (*Locker, error) {
+	if err := checkNodeCount(len(clients)); err != nil {
+		return nil, err
+	}
 	s, faults := resolveOptions(opts)
 	if len(clients) == 0 {
 		faults = append(faults, errNoClients)
@@ -142,7 +151,7 @@ func NewClients(clients []node.Client, opts ...Option) (*Locker, error) {
 	faults = append(faults, s.CheckNodeNames(len(clients))...)
 	for i, client := range clients {
 		if isNil(client) {
-			faults = append(faults, fmt.Errorf("node %d: the client is nil", i+1))
+			faults = append(faults, fmt.Errorf("node %d: %w", i+1, errNilClient))
 		}
 	}
 	if err := errs.Config(faults); err != nil {
@@ -164,6 +173,14 @@ type nodeMaker interface {
 	NewNode(node.Options) (owned *node.Redis, used node.Node)
 }
 
+// checkNodeCount returns ErrConfig if a Locker would have too many nodes.
+func checkNodeCount(count int) error {
+	if err := limits.CheckCount("nodes", count, limits.Nodes); err != nil {
+		return errs.Detail(ErrConfig, err)
+	}
+	return nil
+}
+
 // newLocker makes a Locker that creates its nodes with newNode, and closes them when it is closed.
 func newLocker(s settings.Locker, nodeCount int, newNode engine.NodeFactory) (*Locker, error) {
 	ref, err := engine.New(engineConfig(s), nodeCount, newNode)
@@ -178,12 +195,15 @@ func engineConfig(s settings.Locker) engine.Config {
 }
 
 // NewNodes creates a Locker from custom implementations of [node.Node], such as simulated nodes. The caller retains
-// ownership of the nodes. Each node must enforce its own request timeout.
+// ownership of the nodes, of which there may be up to 1,000. Each node must enforce its own request timeout.
 //
 // When the restart guard is enabled, lock TTLs are limited to the value of [WithMaxTTL], or to the Locker's TTL if that
 // option is not set. Keep this limit at or below the nodes' MaxTTL. The Locker does not monitor custom nodes, so it
 // cannot notify the holder if the nodes lose a lock that outlasts their MaxTTL.
 func NewNodes(nodes []node.Node, opts ...Option) (*Locker, error) {
+	if err := checkNodeCount(len(nodes)); err != nil {
+		return nil, err
+	}
 	s, faults := resolveOptions(opts)
 	if len(nodes) == 0 {
 		faults = append(faults, errors.New("no nodes: pass at least one node"))
@@ -199,10 +219,15 @@ func NewNodes(nodes []node.Node, opts ...Option) (*Locker, error) {
 	if err := errs.Config(faults); err != nil {
 		return nil, err
 	}
-	for i, n := range nodes {
-		if reflect.ValueOf(n).Comparable() && slices.Contains(nodes[:i], n) {
+	isListed := make(map[node.Node]bool)
+	for _, n := range nodes {
+		if !reflect.ValueOf(n).Comparable() {
+			continue
+		}
+		if isListed[n] {
 			return nil, errs.Detail(ErrDuplicateNode, newNodeError(n.Addr(), errors.New("is listed twice")))
 		}
+		isListed[n] = true
 	}
 	ref := engine.NewWithNodes(engineConfig(s), nodes)
 	return opaque.Wrap[Locker](ref), nil

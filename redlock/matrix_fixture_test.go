@@ -74,7 +74,7 @@ func (fx *pairFixture) failIf(violation bool, format string, args ...any) {
 		return
 	}
 	// Drop the node details, so that equal violations are grouped.
-	what, _, _ := strings.Cut(fmt.Sprintf(format, args...), "; node ")
+	what, _, _ := strings.Cut(fmt.Sprintf(format, args...), "; node")
 	fx.mu.Lock()
 	defer fx.mu.Unlock()
 	if !slices.Contains(fx.violations, what) {

@@ -17,4 +17,5 @@ import (
 //
 // SplitNodes does not validate its input. Open returns an error for an invalid address, an empty list, or an empty
 // element such as an unset variable leaves between two commas. Blank lines and one trailing comma are ignored.
+// Comments are not removed. A text of more than 1 MiB is returned as a single element, which Open rejects.
 func SplitNodes(text string) []string { return address.Split(strings.Clone(text)) }

@@ -34,7 +34,8 @@ import (
 // the go-redis clients yourself and pass them to [New].
 //
 // Open returns [ErrConfig] if an address is invalid or has an empty host, and otherwise the same errors as New. Error
-// messages never include passwords.
+// messages never include passwords. The list is limited to 1,000 addresses and 1 MiB, and may name up to 5,000 hosts,
+// including Sentinels and cluster seeds. Each address may have up to 100 options.
 //
 // [address reference]: https://github.com/quorumlock/redlock/blob/main/docs/reference.md#addresses
 func Open(urls []string, opts ...Option) (*Locker, error) {
@@ -125,7 +126,8 @@ func resolveOptionsFor(addresses []*address.Address, opts []Option) (settings.Lo
 	inOptions := string(s.Keys.Namespace)
 	if inOptions != "" && inOptions != inAddresses {
 		return s, append(faults, fmt.Errorf(
-			"namespace %q in the URLs conflicts with %q from WithNamespace or --namespace: remove one of them", inAddresses, inOptions))
+			"namespace %s in the URLs conflicts with %s from WithNamespace or --namespace: remove one of them",
+			errs.Quote(inAddresses), errs.Quote(inOptions)))
 	}
 	return resolveOptions(append(slices.Clip(opts), WithNamespace(inAddresses)))
 }

@@ -173,7 +173,7 @@ func WithNodeTimeout(d time.Duration) Option {
 
 // WithKeyPrefix sets a prefix that is prepended to each lock name to form its Redis key. By default there is no prefix,
 // so a lock name must differ from the keys of your data. All clients of a lock must use the same prefix, so
-// adding or changing it later requires downtime. The manual assumes the prefix "lock:".
+// adding or changing it later requires downtime. The manual assumes the prefix "lock:". The limit is 64 KiB.
 func WithKeyPrefix(s string) Option {
 	s = strings.Clone(s)
 	return func(c *config) { c.Keys.Prefix = s }
@@ -190,7 +190,8 @@ func WithMeta(s string) Option {
 // WithNamespace sets a prefix, such as "shop:", for every key and channel that the Locker uses, including the library's
 // internal keys and channels. The Redis user then needs only the ACL patterns ~shop:* &shop:*. Applications in
 // different namespaces share no state on the servers, not even the node count or the MaxTTL. By default there is no
-// namespace. If you use [Open], you can also set this option with a URL parameter such as "?namespace=shop:".
+// namespace. If you use [Open], you can also set this option with a URL parameter such as "?namespace=shop:". The
+// limit is 64 KiB.
 //
 // A lock's key consists of the namespace, the [WithKeyPrefix] prefix and the lock name, in that order. A held lock also
 // excludes clients that use the same key without setting the namespace, but the restart guard and fencing token
@@ -237,7 +238,7 @@ func WithEarlyUnlock() Option {
 // WithNodeNames sets the names used to identify nodes in errors, events and logs. List them in the same order as the
 // nodes passed to [New], [NewClients] or [Open]. By default, a node is identified by its client's address. Because
 // go-redis does not expose the address of a Sentinel client, Sentinel nodes are identified by position, such as
-// "sentinel#3" for the third node.
+// "sentinel#3" for the third node. Names must be distinct, and have between 1 byte and 64 KiB.
 func WithNodeNames(names ...string) Option {
 	copies := make([]string, len(names))
 	for i, name := range names {

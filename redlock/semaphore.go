@@ -4,6 +4,7 @@ import (
 	"context"
 	"strings"
 
+	"github.com/quorumlock/redlock/internal/limits"
 	"github.com/quorumlock/redlock/internal/locker/acquire"
 	"github.com/quorumlock/redlock/internal/locker/settings"
 	"github.com/quorumlock/redlock/internal/opaque"
@@ -40,7 +41,7 @@ type semaphoreBox = opaque.Box[acquire.Semaphore]
 func (s *Semaphore) semaphore() *acquire.Semaphore { return opaque.Pointer(s) }
 
 // MaxPermits is the maximum number of permits in a Semaphore (10,000).
-const MaxPermits = acquire.MaxPermits
+const MaxPermits = limits.Permits
 
 // Semaphore returns a semaphore with the given name and number of permits, which must be between 1 and [MaxPermits]. If
 // either argument is invalid, Acquire and TryAcquire return ErrConfig. A semaphore and a lock with the same name are

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/limits"
 	"github.com/quorumlock/redlock/internal/test/process"
 )
 
@@ -205,7 +206,7 @@ func (c *config) validate() error {
 
 const (
 	// maxNodes is the size of the largest fleet that Start accepts.
-	maxNodes = 1000
+	maxNodes = limits.Nodes
 	// maxClockRate is the largest factor for ClockRate. The limit keeps a node's time within what Redis can represent.
 	maxClockRate = 1000
 )

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/execcmd"
+	"github.com/quorumlock/redlock/internal/limits"
 )
 
 // Parsing a long command line takes memory in proportion to its length, not to the square of its length.
@@ -19,7 +20,7 @@ func TestLongCommandLines(t *testing.T) {
 		return words
 	}
 	const noNodes = "no nodes" // This error shows that parsing succeeded.
-	longestPrefix := "--prefix=" + strings.Repeat("p", 4096)
+	longPrefix := "--prefix=" + strings.Repeat("p", 4096)
 	for _, c := range []struct {
 		flags, command []string
 		want           string
@@ -30,8 +31,8 @@ func TestLongCommandLines(t *testing.T) {
 		{slices.Repeat([]string{"--name", "same"}, execcmd.MaxSharedNames), nil, noNodes},
 		{append(numbered(execcmd.MaxSharedNames, "--name=n%d"), "--shared"), nil, noNodes},
 		{append(numbered(execcmd.MaxSharedNames+1, "--name=n%d"), "--shared"), nil, "--name: got 5001 names, but at most 5000 can be shared together"},
-		{append(numbered(2048, "--name=n%d"), "--shared", longestPrefix), nil, noNodes},
-		{append(numbered(2049, "--name=n%d"), "--shared", longestPrefix), nil, "--name: got 2049 names, but at most 2048 are allowed with"},
+		{append(numbered(2048, "--name=n%d"), "--shared", longPrefix), nil, noNodes},
+		{append(numbered(2049, "--name=n%d"), "--shared", longPrefix), nil, "--name: got 2049 names, but at most 2048 are allowed with"},
 		{[]string{"--name", "a"}, numbered(10_000, "file%d"), noNodes},
 		{append([]string{"--name=a", binary}, numbered(10_000, "-%d")...), nil, noNodes},
 		{append(numbered(500, "--meta=%d"), slices.Repeat([]string{"--name", "same"}, 10_000)...), nil, noNodes},
@@ -50,19 +51,19 @@ func TestLongCommandLines(t *testing.T) {
 
 func TestArgumentsBeyondTheirLimits(t *testing.T) {
 	t.Parallel()
-	longest := strings.Repeat("p", 4096)
+	longest := strings.Repeat("p", limits.NameBytes)
 	for _, c := range []struct{ line, want string }{
 		{"list" + strings.Repeat(" --json", 2500), "too many flags and arguments: got 2501, the limit is 2500\nTry: redlock list --help"},
 		{"exec -" + strings.Repeat("v", 2500), "too many flags and arguments: got 2501"},
 		{"list -- -" + strings.Repeat("v", 2500), "no nodes"},
-		{"list --nodes " + strings.Repeat("unix:///missing,", 1001), "--nodes: too many URLs: the limit is 1000"},
+		{"list --nodes " + strings.Repeat("unix:///missing,", 1001), "--nodes: too many addresses: 1001 (maximum 1000)"},
 		{"chaos --tier " + strings.Repeat("moon,", 1001), "--tier: too many values: the limit is 1000"},
 		{"list --nodes unix:///missing --node-timeout 2562047h", "no quorum"},
 		{"list --nodes unix:///missing --node-timeout=-1s", "must be positive"},
 		{"list --prefix " + longest + " --namespace " + longest, "no nodes"},
-		{"list --prefix p" + longest, "the key prefix is too long: got 4097 bytes, the limit is 4096"},
-		{"list --namespace p" + longest, "the namespace is too long: got 4097 bytes, the limit is 4096"},
-		{"list --nodes unix:///missing?namespace=p" + longest, "the namespace is too long: got 4097 bytes"},
+		{"list --prefix p" + longest, "the key prefix is too long: 65537 bytes (maximum 65536)"},
+		{"list --namespace p" + longest, "the namespace is too long: 65537 bytes (maximum 65536)"},
+		{"list --nodes unix:///missing?namespace=p" + longest, "the namespace is too long: 65537 bytes"},
 	} {
 		if _, _, stderr := runInProcess(strings.Fields(c.line)...); !strings.Contains(stderr, c.want) {
 			t.Errorf("%.40s: want %q in %.200q", c.line, c.want, stderr)

@@ -5,9 +5,6 @@ import "strconv"
 const (
 	// HashSlotCount is the number of hash slots in every Redis Cluster.
 	HashSlotCount = 16384
-	// MaxVoters limits the voters of all groups on one cluster. With more, each one's share of the hash slots
-	// would be too small for voterSlotMargin.
-	MaxVoters = 100
 	// voterSlotMargin keeps a voter away from the end of its share, because tools round the ends of a master's
 	// range in different ways.
 	voterSlotMargin = 64

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/limits"
 )
 
 // Clients of all versions must agree on these numbers and names. VoterSlots(voters, group, groups) returns the hash
@@ -44,7 +45,7 @@ func TestVotersAreOnDifferentMasters(t *testing.T) {
 	}
 	for name, masterOf := range splits {
 		for _, voters := range []int{1, 3, 5, 7} {
-			for groups := 1; voters*groups <= keyspace.MaxVoters; groups++ {
+			for groups := 1; voters*groups <= limits.Voters; groups++ {
 				if !slices.Equal(keyspace.VoterSlots(voters, 0, groups), keyspace.VoterSlots(voters, 0, 1)) {
 					t.Errorf("group 0 of %d with %d voters has moved", groups, voters)
 				}

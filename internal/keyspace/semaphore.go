@@ -3,6 +3,8 @@ package keyspace
 import (
 	"strconv"
 	"strings"
+
+	"github.com/quorumlock/redlock/internal/limits"
 )
 
 const (
@@ -12,8 +14,8 @@ const (
 	// freeSlotListSuffix is appended to the key of a semaphore's queue. The result is the key of the
 	// semaphore's list of free slots.
 	freeSlotListSuffix = ":free"
-	// SlotOverhead is the maximum number of bytes in a slot's name, excluding the two copies of its semaphore's name.
-	SlotOverhead = len(":{}" + semaphoreFamilySuffix + ":9999")
+	// MaxSlotNameBytes is the length of the longest name of a slot, which includes its semaphore's name twice.
+	MaxSlotNameBytes = 2*limits.NameBytes + len(":{}"+semaphoreFamilySuffix+":9999")
 )
 
 // SemaphoreFamily returns the family of a semaphore: the part that the keys of its slots share.

@@ -1,6 +1,11 @@
 package keyspace
 
-import "strings"
+import (
+	"cmp"
+	"strings"
+
+	"github.com/quorumlock/redlock/internal/limits"
+)
 
 // Space maps the names of one Locker's locks and semaphores to their keys.
 type Space struct {
@@ -10,6 +15,13 @@ type Space struct {
 	Prefix string
 	// HookPrefix is what a hook of the application's client was seen to put before each key. It serves only for advice.
 	HookPrefix string
+}
+
+// CheckLimits returns an error if the namespace or the key prefix is too long.
+func (s Space) CheckLimits() error {
+	return cmp.Or(
+		limits.CheckLength("the namespace", string(s.Namespace), limits.NameBytes),
+		limits.CheckLength("the key prefix", s.Prefix, limits.NameBytes))
 }
 
 // NamespaceFlag is [Namespace.Flag] for the namespace in which the command, which has no hooks, finds these keys.

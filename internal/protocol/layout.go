@@ -14,9 +14,6 @@ type Layout struct {
 // layoutRadix exceeds each of the numbers of a Layout.
 const layoutRadix = 1000
 
-// MaxGroups limits Layout.Groups.
-const MaxGroups = 100
-
 // LayoutOf returns the layout of a client with these rules.
 func LayoutOf(rules *Rules) Layout {
 	return Layout{N: rules.N, Groups: max(rules.Groups, 1), Group: rules.Group}

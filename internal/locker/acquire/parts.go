@@ -9,15 +9,12 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorumlock/redlock/internal/limits"
 	"github.com/quorumlock/redlock/internal/locker/broadcast"
 	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/internal/locker/settings"
 	"github.com/quorumlock/redlock/node"
 )
-
-// maxSetSize is how many locks one request may take. A longer script would block the node for other clients. It
-// must not exceed protocol.MaxSlotsReadDirectly, or a set would ask a small semaphore for a second page of slots.
-const maxSetSize = 100
 
 // setPart has those names of a set that belong to one Locker.
 type setPart struct {
@@ -32,24 +29,12 @@ type setPart struct {
 // splitSet groups the names of a set into one part per Locker, and validates and sorts the parts. acquirers[i]
 // is the Locker of names[i]. Sorting makes all clients begin with the same part, so that they seldom refuse each other.
 func splitSet(acquirers []*Acquirer, names []string, options settings.Lock) ([]*setPart, error) {
-	var faults []error
-	if len(names) == 0 {
-		faults = append(faults, errors.New("at least one lock name is required"))
+	if len(names) > limits.LocksPerMultiLock {
+		return nil, errs.Detail(errs.ErrConfig, tooManyNamesError(len(names)))
 	}
-	var parts []*setPart
-	for position, a := range acquirers {
-		if a == nil {
-			faults = append(faults, fmt.Errorf("the Locker for lock %s is nil", errs.Quote(names[position])))
-			continue
-		}
-		index := slices.IndexFunc(parts, func(p *setPart) bool { return p.acquirer == a })
-		if index < 0 {
-			index = len(parts)
-			parts = append(parts, &setPart{acquirer: a, options: options})
-		}
-		part := parts[index]
-		part.names = append(part.names, names[position])
-		part.indexesInSet = append(part.indexesInSet, position)
+	parts, faults := partsByLocker(acquirers, names, options)
+	if err := limits.CheckCount("Lockers in a multi-lock", len(parts), limits.LockersPerMultiLock); err != nil {
+		return nil, errs.Detail(errs.ErrConfig, err)
 	}
 	for _, part := range parts {
 		faults = append(faults, part.resolveOptionsAndCheckNames()...)
@@ -63,24 +48,52 @@ func splitSet(acquirers []*Acquirer, names []string, options settings.Lock) ([]*
 		faults = findLocksInTwoParts(parts)
 	}
 	if len(faults) > 0 {
-		return nil, errs.Config(distinctErrors(faults))
+		return nil, errs.Config(faults)
 	}
-	slices.SortStableFunc(parts, func(a, b *setPart) int {
-		byFleet := cmp.Compare(fleetSortKey(a.acquirer.Group), fleetSortKey(b.acquirer.Group))
-		return cmp.Or(byFleet, cmp.Compare(slices.Min(a.names), slices.Min(b.names)))
-	})
+	sortParts(parts)
 	return parts, nil
 }
 
-// distinctErrors removes repeated faults. A wrong option would otherwise be reported once for each part.
-func distinctErrors(faults []error) []error {
-	var distinct []error
-	for _, fault := range faults {
-		if !slices.ContainsFunc(distinct, func(e error) bool { return e.Error() == fault.Error() }) {
-			distinct = append(distinct, fault)
-		}
+// partsByLocker returns one part for each Locker, and an error for an empty set and for each name without a Locker.
+func partsByLocker(acquirers []*Acquirer, names []string, options settings.Lock) (parts []*setPart, faults []error) {
+	if len(names) == 0 {
+		return nil, []error{errors.New("at least one lock name is required")}
 	}
-	return distinct
+	partOf := make(map[*Acquirer]*setPart)
+	for position, a := range acquirers {
+		if a == nil {
+			faults = append(faults, fmt.Errorf("the Locker for lock %s is nil", errs.Quote(names[position])))
+			continue
+		}
+		part := partOf[a]
+		if part == nil {
+			part = &setPart{acquirer: a, options: options}
+			partOf[a] = part
+			parts = append(parts, part)
+		}
+		part.names = append(part.names, names[position])
+		part.indexesInSet = append(part.indexesInSet, position)
+	}
+	return parts, faults
+}
+
+// sortParts sorts parts by their Lockers, and then by their first names.
+func sortParts(parts []*setPart) {
+	if len(parts) == 1 {
+		return
+	}
+	sortKeys := make(map[*setPart]string)
+	for _, part := range parts {
+		sortKeys[part] = fleetSortKey(part.acquirer.Group)
+	}
+	slices.SortStableFunc(parts, func(a, b *setPart) int {
+		return cmp.Or(cmp.Compare(sortKeys[a], sortKeys[b]), cmp.Compare(slices.Min(a.names), slices.Min(b.names)))
+	})
+}
+
+func tooManyNamesError(count int) error {
+	return fmt.Errorf("too many lock names (%d): a multi-lock is limited to %d per Locker, and %d in total",
+		count, limits.LocksPerRequest, limits.LocksPerMultiLock)
 }
 
 // resolveOptionsAndCheckNames fills in the defaults of the part's options. It returns an error for each invalid
@@ -92,9 +105,8 @@ func (p *setPart) resolveOptionsAndCheckNames() []error {
 		faults = append(faults, errors.New(
 			"Reentrant is not supported for multi-locks: omit the locks that the caller already holds"))
 	}
-	if len(p.names) > maxSetSize {
-		faults = append(faults, fmt.Errorf("too many lock names (%d): a multi-lock is limited to %d per Locker",
-			len(p.names), maxSetSize))
+	if len(p.names) > limits.LocksPerRequest {
+		faults = append(faults, tooManyNamesError(len(p.names)))
 	}
 	occurrences := make(map[string]int)
 	for _, name := range p.names {

@@ -17,6 +17,9 @@ func (a *Acquirer) Resume(ctx context.Context, name, value string, options setti
 	if err := a.Group.Settings.ResolveNamedLock(name, &options); err != nil {
 		return nil, err
 	}
+	if err := checkValueLength(value); err != nil {
+		return nil, errs.Detail(errs.ErrConfig, err)
+	}
 	if value == "" || protocol.IsMarker(value) {
 		return nil, errs.Because(errs.ErrConfig, "Resume: invalid lock value: pass the value returned by Lock.Detach")
 	}

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/limits"
 	"github.com/quorumlock/redlock/internal/locker/broadcast"
 	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/internal/locker/freeslots"
@@ -16,9 +17,6 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/settings"
 	"github.com/quorumlock/redlock/internal/locker/waiting"
 )
-
-// MaxPermits is the largest number of permits of a semaphore.
-const MaxPermits = 10_000
 
 // Semaphore is a name with a number of permits. It has one key, called a slot, per permit, and holding a permit is
 // holding an ordinary lock on a slot (R15). The public type redlock.Semaphore contains this struct, which must stay
@@ -83,9 +81,9 @@ func (s *Semaphore) AcquireSet(ctx context.Context, count int, options settings.
 		return nil, errs.Detail(errs.ErrConfig,
 			fmt.Errorf("cannot acquire %d of %d permits: the count must be between 1 and the size of the semaphore",
 				count, s.slots.Permits))
-	case count > maxSetSize:
+	case count > limits.LocksPerRequest:
 		return nil, errs.Detail(errs.ErrConfig, fmt.Errorf("cannot acquire %d permits: the limit is %d per call",
-			count, maxSetSize))
+			count, limits.LocksPerRequest))
 	}
 	if try {
 		options.DisableWaiting()
@@ -137,8 +135,8 @@ func (s *Semaphore) resolveOptions(options *settings.Lock) error {
 		faults = append(faults, errors.New(
 			"Reentrant is not supported for semaphores: each permit is held independently"))
 	}
-	if s.slots.Permits < 1 || s.slots.Permits > MaxPermits {
-		faults = append(faults, fmt.Errorf("%d permits: must be between 1 and %d", s.slots.Permits, MaxPermits))
+	if s.slots.Permits < 1 || s.slots.Permits > limits.Permits {
+		faults = append(faults, fmt.Errorf("%d permits: must be between 1 and %d", s.slots.Permits, limits.Permits))
 	}
 	if err := lockerSettings.CheckName(s.name); err != nil {
 		faults = append(faults, err)

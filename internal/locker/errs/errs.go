@@ -1,7 +1,8 @@
 // Package errs defines the library's errors, and combines them with their causes.
 //
 // Package redlock exports the sentinel errors under the same names, and documents their meaning. [Detail] creates an
-// error with causes. Its message is a single line, and errors.Is matches both the sentinel and each cause.
+// error with causes. Its message is a single line of bounded length (summary.go). errors.Is matches the sentinel and
+// every cause, including those that the message omits.
 package errs
 
 import (
@@ -58,8 +59,19 @@ func Because(sentinel error, reason string) error {
 	return Detail(sentinel, errors.New(reason))
 }
 
-// Join is like errors.Join for at least one error, but its text is one line.
-func Join(reasons ...error) error { return &joinedError{reasons: reasons} }
+// Join is like errors.Join, but its text is one line that summarizes the reasons.
+func Join(reasons ...error) error {
+	var failures []error
+	for _, reason := range reasons {
+		if reason != nil {
+			failures = append(failures, reason)
+		}
+	}
+	if failures == nil {
+		return nil
+	}
+	return &joinedError{reasons: failures}
+}
 
 // Config returns an ErrConfig that has faults as its reasons. It returns nil if there are no faults.
 func Config(faults []error) error {
@@ -109,13 +121,7 @@ func TextWithoutPrefix(err error) string {
 // joinedError is the result of Join.
 type joinedError struct{ reasons []error }
 
-func (e *joinedError) Error() string {
-	texts := make([]string, len(e.reasons))
-	for i, reason := range e.reasons {
-		texts[i] = TextWithoutPrefix(reason)
-	}
-	return strings.Join(texts, "; ")
-}
+func (e *joinedError) Error() string { return strings.Join(summarize(e.reasons), "; ") }
 
 func (e *joinedError) Unwrap() []error { return e.reasons }
 
@@ -130,8 +136,8 @@ func (e *detailedError) Error() string {
 	// A reason may repeat the text of the sentinel error. That repetition is cut out to keep the message short.
 	repeatedSentinel := ": " + TextWithoutPrefix(e.sentinel) + ":"
 	separator := ": "
-	for _, reason := range e.reasons {
-		text += separator + strings.Replace(TextWithoutPrefix(reason), repeatedSentinel, ":", 1)
+	for _, reason := range summarize(e.reasons) {
+		text += separator + strings.Replace(reason, repeatedSentinel, ":", 1)
 		separator = "; "
 	}
 	return text

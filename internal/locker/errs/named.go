@@ -4,18 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
-	"unicode/utf8"
+
+	"github.com/quorumlock/redlock/internal/excerpt"
 )
 
-const (
-	// maxQuotedBytes limits a name in a message, because a name may have 64 KiB.
-	maxQuotedBytes = 100
-
-	// maxQuotedNames limits the names in a message, because a multi-lock may have hundreds.
-	maxQuotedNames = 3
-)
+// maxQuotedNames limits the names in a message, because a multi-lock may have hundreds.
+const maxQuotedNames = 3
 
 // Subject says what a name in an error message identifies.
 type Subject string
@@ -67,24 +62,8 @@ func (e *namedError) Error() string {
 }
 
 func (e *namedError) quoteNames() string {
-	text := Quote(e.name)
-	for i, name := range e.moreNames {
-		if 1+i == maxQuotedNames {
-			return fmt.Sprintf("%s and %d more", text, len(e.moreNames)-i)
-		}
-		text += ", " + Quote(name)
-	}
-	return text
+	return excerpt.List(append([]string{e.name}, e.moreNames...), maxQuotedNames, Quote)
 }
 
 // Quote quotes a name for an error message. If the name is truncated, "..." follows the closing quote.
-func Quote(name string) string {
-	if len(name) <= maxQuotedBytes {
-		return strconv.Quote(name)
-	}
-	end := maxQuotedBytes
-	for end > maxQuotedBytes-utf8.UTFMax && !utf8.RuneStart(name[end]) {
-		end--
-	}
-	return strconv.Quote(name[:end]) + "..."
-}
+func Quote(name string) string { return excerpt.Quote(name) }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/quorumlock/redlock/internal/test/require"
@@ -19,14 +18,6 @@ func TestMessageWithNames(t *testing.T) {
 	} {
 		require.Equal(t, "message", err.Error(), want)
 	}
-}
-
-func TestQuoteTruncatesBetweenCharacters(t *testing.T) {
-	start := strings.Repeat("x", maxQuotedBytes-1)
-	require.Equal(t, "at the limit", Quote(start+"y"), `"`+start+`y"`)
-	require.Equal(t, "above the limit", Quote(start+"yz"), `"`+start+`y"...`)
-	require.Equal(t, "character across the limit", Quote(start+"é"), `"`+start+`"...`)
-	require.Contains(t, Quote(strings.Repeat("\x80", 1000)), `\x80"...`)
 }
 
 func TestNamedKeepsTheCausesAndBareSentinels(t *testing.T) {

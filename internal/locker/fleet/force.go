@@ -229,7 +229,7 @@ func (r fleetReading) checkNoLongLock() error {
 			keys := a.group.Settings.Keys
 			keys.Prefix = ""
 			unlock := "redlock unlock" + keys.NamespaceFlag() + keyspace.NameArgument(keys.Name(lock.Key))
-			fault := fmt.Errorf("lock %q is held for another %v: the nodes will preserve it and start voting "+
+			fault := fmt.Errorf("lock %.100q is held for another %v: the nodes will preserve it and start voting "+
 				"automatically after a quarantine of %v; if the lock is no longer in use, run %s to release it",
 				lock.Key, lock.Left.Round(time.Second), a.QuarantineDuration(), unlock)
 			return errs.Config([]error{a.group.NodeError(i, fault)})

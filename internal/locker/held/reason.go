@@ -5,10 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/excerpt"
 	"github.com/quorumlock/redlock/internal/locker/broadcast"
 	"github.com/quorumlock/redlock/internal/locker/claim"
 	"github.com/quorumlock/redlock/internal/locker/errs"
@@ -122,7 +122,7 @@ func explainFailedBid(group *broadcast.Group, t broadcast.Tally, everGranted []b
 	}
 	if t.Outcome == quorum.Undecided {
 		causes = append(causes, fmt.Errorf("the lock expired while a request was in flight to %s",
-			strings.Join(pendingNodes, ", ")))
+			excerpt.Sources(pendingNodes)))
 	}
 	return causes
 }

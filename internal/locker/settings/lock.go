@@ -8,20 +8,14 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/limits"
 	"github.com/quorumlock/redlock/internal/locker/errs"
 )
 
-const (
-	// MinHoldAfterQuarantine is the shortest MinHold of a non-blocking call that has waited out a quarantine. Clients
-	// notice its end up to a Heartbeat and a catch-up apart, whatever their clocks say, and that must fit into half of
-	// the hold.
-	MinHoldAfterQuarantine = 4 * time.Second
-
-	maxMetaBytes = 1024
-
-	// maxNameBytes limits names, because a very long name would delay all other requests to the node.
-	maxNameBytes = 64 << 10
-)
+// MinHoldAfterQuarantine is the shortest MinHold of a non-blocking call that has waited out a quarantine. Clients
+// notice its end up to a Heartbeat and a catch-up apart, whatever their clocks say, and that must fit into half of
+// the hold.
+const MinHoldAfterQuarantine = 4 * time.Second
 
 // Lock has the options of one call that acquires locks. A field such as TTLGiven is true if that option was
 // passed, which distinguishes a value of 0 from a missing option.
@@ -142,8 +136,8 @@ func (s *Locker) ResolveLock(o *Lock) []error {
 
 // checkMeta returns an error if meta is too long. option is the name to use in the error text.
 func checkMeta(option, meta string) []error {
-	if len(meta) > maxMetaBytes {
-		return []error{fmt.Errorf("%s is too long: %d bytes (maximum %d)", option, len(meta), maxMetaBytes)}
+	if err := limits.CheckLength(option, meta, limits.MetaBytes); err != nil {
+		return []error{err}
 	}
 	return nil
 }
@@ -159,24 +153,25 @@ func (s *Locker) ResolveNamedLock(name string, o *Lock) error {
 }
 
 // CheckName returns an error if name is reserved, empty, too long to be locked, or of another group.
-func (s *Locker) CheckName(name string) error { return s.checkName(name, maxNameBytes) }
+func (s *Locker) CheckName(name string) error { return s.checkName(name, limits.NameBytes) }
 
 // CheckNameOrSlot is like CheckName, but also accepts the name of any slot, which has that of its semaphore twice.
 func (s *Locker) CheckNameOrSlot(name string) error {
 	if _, _, isSlot := keyspace.ParseSlot(name); isSlot {
-		return s.checkName(name, 2*maxNameBytes+keyspace.SlotOverhead)
+		return s.checkName(name, keyspace.MaxSlotNameBytes)
 	}
 	return s.CheckName(name)
 }
 
 func (s *Locker) checkName(name string, maxBytes int) error {
+	if err := limits.CheckLength("lock name", name, maxBytes); err != nil {
+		return err
+	}
 	switch {
 	case s.Keys.IsReserved(name):
 		return fmt.Errorf("lock name %s is reserved for internal use", errs.Quote(name))
 	case name == "":
 		return errors.New("lock name is empty")
-	case len(name) > maxBytes:
-		return fmt.Errorf("lock name is too long: %d bytes (maximum %d)", len(name), maxBytes)
 	}
 	return s.checkGroupOf(name)
 }

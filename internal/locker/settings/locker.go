@@ -12,10 +12,11 @@ import (
 	"log/slog"
 	"math"
 	"math/rand/v2"
-	"slices"
 	"time"
 
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/limits"
+	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/internal/locker/event"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/quorum"
@@ -165,6 +166,9 @@ func (s *Locker) checkRanges() []error {
 	if s.Events.Logger == nil {
 		faults = append(faults, errors.New("logger is nil"))
 	}
+	if err := s.Keys.CheckLimits(); err != nil {
+		faults = append(faults, err)
+	}
 	return append(faults, checkMeta("WithMeta", s.Meta)...)
 }
 
@@ -223,18 +227,35 @@ func (s *Locker) CheckNodeNames(nodeCount int) []error {
 	if s.NodeNames == nil {
 		return nil
 	}
+	if err := limits.CheckCount("node names", len(s.NodeNames), limits.Nodes); err != nil {
+		return []error{err}
+	}
 	var faults []error
 	if len(s.NodeNames) != nodeCount {
 		faults = append(faults, fmt.Errorf("got %d node names for %d nodes", len(s.NodeNames), nodeCount))
 	}
+	isTaken := make(map[string]bool)
 	for i, name := range s.NodeNames {
-		if name == "" {
-			faults = append(faults, fmt.Errorf("node %d: name is empty", i+1))
-		} else if slices.Contains(s.NodeNames[:i], name) {
-			faults = append(faults, fmt.Errorf("node %d: duplicate node name %q", i+1, name))
+		if err := checkNodeName(name, isTaken); err != nil {
+			faults = append(faults, fmt.Errorf("node %d: %w", i+1, err))
+			continue
 		}
+		isTaken[name] = true
 	}
 	return faults
+}
+
+func checkNodeName(name string, isTaken map[string]bool) error {
+	if err := limits.CheckLength("name", name, limits.NameBytes); err != nil {
+		return err
+	}
+	switch {
+	case name == "":
+		return errors.New("name is empty")
+	case isTaken[name]:
+		return fmt.Errorf("duplicate node name %s", errs.Quote(name))
+	}
+	return nil
 }
 
 // NodeName returns the name that WithNodeNames has given to node i, or "" without that option.

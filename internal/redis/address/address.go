@@ -22,6 +22,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/internal/excerpt"
+	"github.com/quorumlock/redlock/internal/limits"
 	"github.com/quorumlock/redlock/internal/redis/cluster"
 	"github.com/quorumlock/redlock/internal/redis/driver"
 )
@@ -143,24 +145,28 @@ var lonePort = regexp.MustCompile(`^\s*:\d+\s*(?:,|$)`)
 
 // Parse reads one address. It opens no file and no connection.
 func Parse(text string) (*Address, error) {
-	text = strings.Clone(text) // The Address keeps parts of it, and the application may reuse its memory.
-	takeApart := parseURL
-	switch {
-	case strings.TrimSpace(text) == "":
-		return nil, syntaxError("address is empty (check for an unset variable or an extra comma)")
-	case commentLine.MatchString(text):
-		return nil, errors.New("the node list must not contain comments or code fences: remove those lines")
-	case len(redisURLStart.FindAllString(text, 2)) > 1:
-		return nil, syntaxError("multiple URLs in a single list element (separate them with SplitNodes)")
-	case lonePort.MatchString(text):
-		return nil, errEmptyHost
-	case isConnectionString(text):
-		takeApart = parseConnectionString
+	if err := limits.CheckLength("the address", text, limits.AddressBytes); err != nil {
+		return nil, err
 	}
+	if commentLine.MatchString(text) {
+		return nil, errors.New("the node list must not contain comments or code fences: remove those lines")
+	}
+	text = strings.Clone(text) // The Address keeps parts of it, and the application may reuse its memory.
+	a, err := parseAsWritten(text)
+	// A comment can also yield a valid address with a wrong socket path, master name or file name.
+	if before, hasComment := cutComment(text); hasComment && (err != nil || !endsInFreeText(before)) {
+		return nil, errComment
+	}
+	return a, err
+}
+
+// parseAsWritten reads a text in which every character belongs to the address.
+func parseAsWritten(text string) (*Address, error) {
 	d, err := takeApart(text)
 	if err != nil {
 		return nil, err
 	}
+	d.origin = excerpt.Host(d.origin)
 	a, err := d.resolve()
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", d.origin, err)
@@ -168,20 +174,29 @@ func Parse(text string) (*Address, error) {
 	return a, nil
 }
 
+// takeApart reads a text as a URL or a connection string.
+func takeApart(text string) (*draft, error) {
+	switch {
+	case strings.TrimSpace(text) == "":
+		return nil, syntaxError("address is empty (check for an unset variable or an extra comma)")
+	case len(redisURLStart.FindAllString(text, 2)) > 1:
+		return nil, syntaxError("multiple URLs in a single list element (separate them with SplitNodes)")
+	case lonePort.MatchString(text):
+		return nil, errEmptyHost
+	case isConnectionString(text):
+		return parseConnectionString(text)
+	}
+	return parseURL(text)
+}
+
 // ParseList reads the addresses of all nodes of a fleet, and tries their TLS files. It returns all faults that
 // it finds, and then no addresses. The addresses that it returns agree on the namespace, on the groups, and
 // on whether the restart guard is off.
 func ParseList(texts []string) (addresses []*Address, faults []error) {
-	for i, text := range texts {
-		a, err := Parse(text)
-		if err == nil {
-			err = a.checkTLSFiles()
-		}
-		if err != nil {
-			faults = append(faults, fmt.Errorf("node %d: %w", i+1, err))
-		}
-		addresses = append(addresses, a)
+	if err := CheckListSize(texts); err != nil {
+		return nil, []error{err}
 	}
+	addresses, faults = parseEach(texts)
 	if faults != nil {
 		return nil, faults
 	}
@@ -204,6 +219,30 @@ func ParseList(texts []string) (addresses []*Address, faults []error) {
 	return addresses, nil
 }
 
+// parseEach is the part of [ParseList] that does not compare the addresses with each other.
+func parseEach(texts []string) (addresses []*Address, faults []error) {
+	hosts := 0
+	isChecked := make(map[tlsSettings]bool) // Nodes usually share their files, and a bundle of authorities is slow to read.
+	for i, text := range texts {
+		a, err := Parse(text)
+		if err == nil {
+			hosts += len(a.endpoints)
+		}
+		if err == nil && a.tls != nil && !isChecked[*a.tls] {
+			err = a.checkTLSFiles()
+			isChecked[*a.tls] = err == nil
+		}
+		if err != nil {
+			faults = append(faults, fmt.Errorf("node %d: %w", i+1, err))
+		}
+		addresses = append(addresses, a)
+	}
+	if err := checkHostCount(hosts); err != nil {
+		faults = append(faults, err)
+	}
+	return addresses, faults
+}
+
 // checkGuards returns an error if some addresses switch the restart guard off, and others do not, or in another way.
 func checkGuards(addresses []*Address) error {
 	for _, guard := range []Guard{GuardBestEffort, GuardOff} {
@@ -221,7 +260,7 @@ func (a *Address) describeNamespace() string {
 	if a.Namespace == "" {
 		return "no namespace"
 	}
-	return fmt.Sprintf("namespace %q", a.Namespace)
+	return "namespace " + excerpt.Quote(a.Namespace)
 }
 
 // syntaxError adds the usual form of an address to the reason why a text is none.

@@ -12,6 +12,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/limits"
 	"github.com/quorumlock/redlock/internal/redis/cluster"
 	"github.com/quorumlock/redlock/internal/redis/driver"
 )
@@ -44,7 +45,7 @@ func (d *draft) resolveCluster(a *Address, s *settings) (err error) {
 		a.HashSlot.Number, err = s.number(settingSlot, 0, keyspace.HashSlotCount-1)
 		return err
 	}
-	a.voters, err = s.number(settingVoters, 1, keyspace.MaxVoters)
+	a.voters, err = s.number(settingVoters, 1, limits.Voters)
 	if err != nil {
 		return err
 	}

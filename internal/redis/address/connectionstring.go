@@ -2,7 +2,6 @@ package address
 
 import (
 	"errors"
-	"fmt"
 	"regexp"
 	"strings"
 )
@@ -12,9 +11,6 @@ import (
 //	host:6380,password=…,ssl=True,abortConnect=False
 //
 // Nothing in it is encoded, so a password can have any character except a comma.
-
-// maxOptions limits the options of a connection string. No real one has that many.
-const maxOptions = 100
 
 const (
 	endpointPattern   = `(?:\[[0-9a-fA-F:.]+\]|[\w.-]+)(?::\d+)?`
@@ -56,9 +52,6 @@ func parseConnectionString(text string) (*draft, error) {
 			return nil, errors.New("a connection string must be host:port followed by comma-separated name=value " +
 				"pairs: put each node on a separate line; if the password contains a comma, use a URL")
 		}
-	}
-	if len(d.options) > maxOptions {
-		return nil, fmt.Errorf("connection string has too many options: %d (maximum %d)", len(d.options), maxOptions)
 	}
 	var err error
 	d.endpoints, err = parseEndpoints(hosts)

@@ -30,6 +30,9 @@ func (e endpoint) withDefaultPort(port string) string {
 
 // parseEndpoints reads texts of the form host:port.
 func parseEndpoints(texts []string) ([]endpoint, error) {
+	if err := checkHostCount(len(texts)); err != nil {
+		return nil, err
+	}
 	var endpoints []endpoint
 	for _, text := range texts {
 		if err := checkHost(text); err != nil {

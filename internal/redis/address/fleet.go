@@ -3,12 +3,12 @@ package address
 import (
 	"fmt"
 
-	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/limits"
 )
 
 // resolveGroups reads the option groups.
 func (d *draft) resolveGroups(a *Address, s *settings) error {
-	groups, err := s.number(settingGroups, 1, protocol.MaxGroups)
+	groups, err := s.number(settingGroups, 1, limits.Groups)
 	a.Groups = max(groups, 1)
 	return err
 }
@@ -55,6 +55,9 @@ func Fleet(addresses []*Address, group, groups int) ([]*Address, error) {
 		}
 		nodes = append(nodes, voters...)
 	}
+	if err := limits.CheckCount("nodes, including cluster voters", len(nodes), limits.Nodes); err != nil {
+		return nil, err
+	}
 	return nodes, nil
 }
 
@@ -62,7 +65,7 @@ func Fleet(addresses []*Address, group, groups int) ([]*Address, error) {
 func Fleets(addresses []*Address) [][]*Address {
 	fleets := make([][]*Address, GroupCount(addresses))
 	for group := range fleets {
-		fleets[group], _ = Fleet(addresses, group, len(fleets)) // Parse has checked the number of voters.
+		fleets[group], _ = Fleet(addresses, group, len(fleets)) // A fleet with too many nodes stays empty.
 	}
 	return fleets
 }

@@ -119,7 +119,7 @@ func TestFleetSettingsOfAnAddressList(t *testing.T) {
 }
 
 // An application may request more groups than its address specifies. Each group has 3 voters by default, so 34 groups
-// exceed the limit of 100 voters per cluster (keyspace.MaxVoters).
+// exceed the limit of 100 voters per cluster (limits.Voters).
 func TestFleetRejectsGroupsThatExceedTheVoterLimit(t *testing.T) {
 	const group, groups = 0, 34
 	_, err := Fleet([]*Address{mustParse(t, "redis+cluster://h")}, group, groups)

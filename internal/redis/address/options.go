@@ -200,6 +200,8 @@ func (o option) isPassword() bool {
 	return decides == settingPassword || decides == settingSentinelPassword
 }
 
+func (o option) isAddr() bool { return meanings[strings.ToLower(o.name)].setting == settingAddr }
+
 func endsWithPassword(options []option) bool {
 	return len(options) > 0 && options[len(options)-1].isPassword()
 }

@@ -16,6 +16,9 @@ const sentinelForm = "redis+sentinel://host:26379/NAME/0?addr=other:26379"
 
 // resolve checks the parts of an address against each other, and combines them.
 func (d *draft) resolve() (*Address, error) {
+	if err := d.checkOptionCount(); err != nil {
+		return nil, err
+	}
 	if err := d.checkShownParts(); err != nil {
 		return nil, err
 	}
@@ -111,6 +114,9 @@ func (d *draft) resolveEndpoints(a *Address, s *settings) error {
 
 // resolveSeveralEndpoints joins the hosts of a URL with those of the option addr. kind says in an error what they are.
 func (d *draft) resolveSeveralEndpoints(a *Address, s *settings, kind, port string) error {
+	if err := checkHostCount(len(d.endpoints) + len(s.furtherAddrs)); err != nil {
+		return err
+	}
 	further, err := parseEndpoints(s.furtherAddrs)
 	if err != nil {
 		return errors.New("option addr must be the host:port of " + kind)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/internal/excerpt"
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/redis/goredis/userclient"
 )
@@ -67,13 +68,21 @@ func (a *Address) explainSentinelErrors(err error, everConnected bool) error {
 		}
 	}
 	slices.Sort(texts)
-	explained := &sentinelError{text: "no Sentinel returned the master's address: " +
-		strings.Join(slices.Compact(texts), "; ")}
+	explained := &sentinelError{text: "no Sentinel returned the master's address: " + joinFirst(slices.Compact(texts))}
 	explained.causes = transportErrs
 	if allPermanent && !everConnected {
 		explained.causes = []error{nodeerror.ErrConfig}
 	}
 	return explained
+}
+
+// joinFirst joins the first few errors of the Sentinels, and counts the others.
+func joinFirst(texts []string) string {
+	const maxShown = 5
+	if len(texts) <= maxShown {
+		return strings.Join(texts, "; ")
+	}
+	return fmt.Sprintf("%s; and %d more", strings.Join(texts[:maxShown], "; "), len(texts)-maxShown)
 }
 
 // explainSentinelError words the error of one Sentinel, and reports whether somebody has to correct a setting.
@@ -82,7 +91,7 @@ func (a *Address) explainSentinelError(err error) (text string, permanent bool) 
 	explained, permanent := nodeerror.Explain(err)
 	switch {
 	case errors.Is(err, redis.Nil):
-		return fmt.Sprintf("unknown master name %q", a.masterName), true
+		return "unknown master name " + excerpt.Quote(a.masterName), true
 	case !permanent:
 		return err.Error(), false
 	case !nodeerror.ServerReplied(err):

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorumlock/redlock/internal/limits"
 	"github.com/quorumlock/redlock/internal/padding"
 )
 
@@ -31,6 +32,9 @@ var (
 // A separator may also be part of a password. So the list is cut where an address clearly begins. Where that is
 // in doubt the text stays together, and [Parse] refuses it without showing it.
 func Split(list string) []string {
+	if len(list) > limits.AddressBytes {
+		return []string{list} // CheckListSize and Parse refuse this element without reading it.
+	}
 	if inner, hasBrackets := cutBrackets(list); hasBrackets {
 		if elements, isJSON := splitJSON(inner); isJSON {
 			return elements
@@ -118,7 +122,7 @@ func connectionStringStarts(chunk string) (offsets []int) {
 		// Each false start reads the text again, which takes minutes for thousands. Each also has an option, so
 		// Parse refuses a connection string that is left uncut.
 		falseStarts++
-		if falseStarts > maxOptions {
+		if falseStarts > limits.AddressOptions {
 			break
 		}
 	}

@@ -7,10 +7,9 @@ import (
 	"fmt"
 	"io"
 	"os"
-)
 
-// maxTLSFileMiB is many times the size of a bundle of all public authorities.
-const maxTLSFileMiB = 16
+	"github.com/quorumlock/redlock/internal/limits"
+)
 
 // ErrCertificate means that a TLS file that the address names is missing or cannot be used.
 var ErrCertificate = errors.New("certificates")
@@ -178,11 +177,10 @@ func readTLSFile(path string) ([]byte, error) {
 		return nil, err
 	}
 	defer file.Close()
-	const maxBytes = maxTLSFileMiB << 20
-	text, err := io.ReadAll(io.LimitReader(file, maxBytes+1))
-	if len(text) > maxBytes {
+	text, err := io.ReadAll(io.LimitReader(file, limits.PEMFileBytes+1))
+	if len(text) > limits.PEMFileBytes {
 		return nil, fmt.Errorf("%s is larger than %d MiB: specify a PEM file that contains only certificates or a key",
-			path, maxTLSFileMiB)
+			path, limits.PEMFileBytes>>20)
 	}
 	return text, err
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/quorumlock/redlock/internal/limits"
 	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/internal/test/shortdir"
 )
@@ -20,7 +21,7 @@ func TestEndlessTLSFilesAreRefused(t *testing.T) {
 	mustWriteSelfSignedCert(t, dir)
 	require.Equal(t, "pipe", exec.Command("mkfifo", dir+"/pipe").Run(), nil)
 	require.Equal(t, "file", os.WriteFile(dir+"/huge", nil, 0o600), nil)
-	require.Equal(t, "size", os.Truncate(dir+"/huge", maxTLSFileMiB<<20+1), nil)
+	require.Equal(t, "size", os.Truncate(dir+"/huge", limits.PEMFileBytes+1), nil)
 	for file, wantText := range map[string]string{
 		dir + "/huge": "is larger than 16 MiB",
 		dir + "/pipe": "is not a regular file",

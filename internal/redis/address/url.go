@@ -139,7 +139,8 @@ func parseURL(text string) (*draft, error) {
 		return nil, err
 	}
 	if strings.Contains(parts.tail, "#") && endsWithPassword(d.options) {
-		return nil, errors.New("unexpected # after the password: if it is part of the password, encode it as %23")
+		return nil, errors.New("unexpected # after the password: if it starts a comment, remove the comment; " +
+			"if it is part of the password, encode it as %23")
 	}
 	return d, nil
 }

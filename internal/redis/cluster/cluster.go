@@ -20,6 +20,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/limits"
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/redis/driver"
 	"github.com/quorumlock/redlock/internal/redis/goredis/neweroptions"
@@ -121,11 +122,11 @@ func serverOptions(cluster *redis.ClusterOptions, addr string) *redis.Options {
 func Voters(voters, group, groups int, clusterNodeTimeout time.Duration) ([]driver.HashSlot, error) {
 	voters = cmp.Or(voters, DefaultVoters)
 	switch {
-	case voters < 0 || voters > keyspace.MaxVoters:
-		return nil, fmt.Errorf("%d voters: must be between 1 and %d (typically 3 or 5)", voters, keyspace.MaxVoters)
-	case voters*groups > keyspace.MaxVoters:
+	case voters < 0 || voters > limits.Voters:
+		return nil, fmt.Errorf("%d voters: must be between 1 and %d (typically 3 or 5)", voters, limits.Voters)
+	case voters*groups > limits.Voters:
 		return nil, fmt.Errorf("%d groups of %d voters: a cluster supports at most %d voters in total",
-			groups, voters, keyspace.MaxVoters)
+			groups, voters, limits.Voters)
 	case clusterNodeTimeout < 0:
 		return nil, fmt.Errorf("cluster-node-timeout %v: must be positive", clusterNodeTimeout)
 	}

@@ -64,7 +64,7 @@ var layers = [][]string{
 		"internal/locker/tokens", "internal/locker/waiting/timerheap", "internal/locker/held/backlog",
 		"internal/redis/goredis/neweroptions", "internal/redis/goredis/resp", "internal/redis/goredis/background",
 	},
-	{"internal/padding", "internal/opaque"},
+	{"internal/padding", "internal/opaque", "internal/limits", "internal/excerpt"},
 	{lockerHalf, redisHalf}, // These two contain only documentation.
 }
 
@@ -77,6 +77,7 @@ const (
 // sharedByBothHalves lists the only internal packages of the library that belong to neither half.
 var sharedByBothHalves = []string{
 	"internal/protocol", "internal/keyspace", "internal/nodeerror", "internal/opaque", "internal/padding",
+	"internal/limits", "internal/excerpt",
 }
 
 // clientSetup lists the packages of redisHalf that the public packages above node may import, to create and inspect

@@ -21,10 +21,7 @@ func (l *NodeList) Decode(ctx *kong.DecodeContext) error {
 		return err
 	}
 	*l = append(*l, redlock.SplitNodes(text)...)
-	if len(*l) > maxURLs {
-		return fmt.Errorf("too many URLs: the limit is %d", maxURLs)
-	}
-	return nil
+	return address.CheckListSize(*l)
 }
 
 // ValidateNodeList checks the characters in the --nodes flag of the selected subcommand, if the
