@@ -2,14 +2,15 @@ package benchcmd
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
+	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/redlock"
 )
 
@@ -89,13 +90,13 @@ func checkQuorum(statuses []nodeStatus) error {
 	if toleratedFailures(statuses) >= 0 {
 		return nil
 	}
-	var failures []string
+	var failures []error
 	for _, status := range statuses {
 		if !status.isUsable() {
-			failures = append(failures, "node "+status.Name+": "+status.Error)
+			failures = append(failures, fmt.Errorf("node %s: %w", status.Name, errors.New(status.Error)))
 		}
 	}
-	return fmt.Errorf("%w: %s", redlock.ErrNoQuorum, strings.Join(failures, "; "))
+	return fmt.Errorf("%w: %v", redlock.ErrNoQuorum, errs.Join(failures...))
 }
 
 func splitIntoGroups(statuses []nodeStatus) [][]nodeStatus {

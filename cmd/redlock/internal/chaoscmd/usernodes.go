@@ -3,13 +3,13 @@ package chaoscmd
 import (
 	"errors"
 	"fmt"
-	"strings"
 	"sync"
 
 	"github.com/quorumlock/redlock/chaos"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
+	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/redis/address"
 	"github.com/quorumlock/redlock/internal/redis/goredis"
@@ -68,32 +68,32 @@ func (s *session) runThroughProxies(nodes connect.Flags, config chaos.Config) (*
 // It returns an error if permanent errors rule out a quorum. Otherwise it only prints the errors, because the suite
 // waits for nodes that are still starting.
 func (s *session) checkWithoutProxies(fleet []*address.Address) error {
-	errs := make([]error, len(fleet))
+	results := make([]error, len(fleet))
 	var checks sync.WaitGroup
 	for i, a := range fleet {
-		checks.Go(func() { errs[i] = s.checkNode(a) })
+		checks.Go(func() { results[i] = s.checkNode(a) })
 	}
 	checks.Wait()
 	if s.ctx.Err() != nil {
 		return s.ctx.Err()
 	}
-	var faults []string
-	mayVote := len(errs)
-	for i, err := range errs {
+	var faults []error
+	mayVote := len(results)
+	for i, err := range results {
 		if err == nil {
 			continue
 		}
-		fault, _ := cli.CutBestEffortAdvice(fmt.Sprintf("node %s: %v", fleet[i].Name(), err))
-		faults = append(faults, fault)
+		cause, _ := cli.CutBestEffortAdvice(err.Error())
+		faults = append(faults, fmt.Errorf("node %s: %w", fleet[i].Name(), errors.New(cause)))
 		if _, permanent := nodeerror.Explain(err); permanent {
 			mayVote--
 		}
 	}
-	if mayVote < quorum.Majority(len(errs)) {
-		return errors.New(strings.Join(faults, "; "))
+	if mayVote < quorum.Majority(len(results)) {
+		return errs.Join(faults...)
 	}
-	for _, text := range faults {
-		fmt.Fprintln(s.stdout, display.Printable(text))
+	for _, fault := range faults {
+		fmt.Fprintln(s.stdout, display.Printable(fault.Error()))
 	}
 	return nil
 }

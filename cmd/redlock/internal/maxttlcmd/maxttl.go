@@ -9,12 +9,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
 	"github.com/quorumlock/redlock/groups"
+	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/internal/locker/fleet"
 	"github.com/quorumlock/redlock/redlock"
 )
@@ -94,11 +94,11 @@ func statusOf(err error) int {
 
 // checkAllInUse returns an error unless all nodes have answered, and some node of each group has a MaxTTL.
 func checkAllInUse(epochs []connect.EpochReply) error {
-	var failures []string
+	var failures []error
 	isInUse := make([]bool, epochs[0].Node.Layout.Groups)
 	for _, epoch := range epochs {
 		if epoch.Err != nil {
-			failures = append(failures, fmt.Sprintf("node %s: %v", epoch.Node.Name(), epoch.Err))
+			failures = append(failures, fmt.Errorf("node %s: %w", epoch.Node.Name(), epoch.Err))
 		}
 		if epoch.MaxTTL != 0 {
 			isInUse[epoch.Node.Layout.Group] = true
@@ -107,7 +107,7 @@ func checkAllInUse(epochs []connect.EpochReply) error {
 	emptyGroup := slices.Index(isInUse, false)
 	switch {
 	case len(failures) > 0:
-		return fmt.Errorf("%w: all nodes must respond; %s", redlock.ErrNoQuorum, strings.Join(failures, "; "))
+		return fmt.Errorf("%w: all nodes must respond; %v", redlock.ErrNoQuorum, errs.Join(failures...))
 	case !slices.Contains(isInUse, true):
 		return fmt.Errorf("redlock: %w; if the nodes are in use, check --namespace and the user's ACL permissions", fleet.ErrNoMaxTTL)
 	case emptyGroup >= 0:
