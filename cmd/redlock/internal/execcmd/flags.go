@@ -12,6 +12,7 @@ import (
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
+	"github.com/quorumlock/redlock/internal/limits"
 	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/internal/locker/settings"
 )
@@ -45,7 +46,7 @@ type Command struct {
 const (
 	// MaxNames is how many names can be locked exclusively together. They go to each node in one
 	// script call, which the library keeps short.
-	MaxNames = 100
+	MaxNames = limits.LocksPerRequest
 	// MaxSharedNames is how many names can be locked with --shared. They are acquired one by one, but
 	// all their tokens go into one environment variable, for which Linux allows 128 KiB.
 	MaxSharedNames = 5000
