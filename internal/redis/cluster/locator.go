@@ -171,8 +171,9 @@ func (l *locator) serversToAsk() []string {
 	for _, i := range rand.Perm(len(l.members))[:min(len(l.members), maxMembersAsked)] {
 		addrs = append(addrs, l.members[i].Addr)
 	}
+	members := addrs
 	for _, i := range rand.Perm(len(l.cluster.Seeds)) {
-		if seed := l.cluster.Seeds[i]; !slices.Contains(addrs, seed) {
+		if seed := l.cluster.Seeds[i]; !slices.Contains(members, seed) {
 			addrs = append(addrs, seed)
 		}
 	}
