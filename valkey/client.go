@@ -53,7 +53,7 @@ func newClient(o valkey.ClientOption) *client {
 	c := &client{option: dedicatedOption(o), target: target, providerTurn: make(chan struct{}, 1)}
 	c.untilClosed, c.signalClosed = context.WithCancel(context.Background())
 	if n := len(o.InitAddress); n != 1 && !target.Failover { // valkey would use the first
-		c.optionErr = fmt.Errorf("%w: a ClientOption has %d addresses (%s):"+
+		c.optionErr = fmt.Errorf("%w: a ClientOption has %d addresses (%.200s):"+
 			" use a separate ClientOption with one InitAddress for each master, or set Sentinel.MasterSet if these are Sentinels", redlock.ErrConfig, n, target.Name)
 	}
 	return c
