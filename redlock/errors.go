@@ -48,9 +48,8 @@ var (
 	// ErrDuplicateNode indicates that the same server is listed twice, which would give it two votes.
 	ErrDuplicateNode = errs.ErrDuplicateNode
 	// ErrConfig indicates an invalid option, an invalid lock name, a misconfigured node, or an input that exceeds its
-	// [limit]. The error includes every problem that was found.
-	//
-	// [limit]: https://github.com/quorumlock/redlock/blob/main/docs/reference.md#limits
+	// limit (see https://github.com/quorumlock/redlock/blob/main/docs/reference.md#limits). The error includes every
+	// problem that was found.
 	ErrConfig = errs.ErrConfig
 )
 
