@@ -64,6 +64,20 @@ func TestFirstRequestAfterAFreezeAsksTheServer(t *testing.T) {
 	}
 }
 
+// A node in quarantine answers renewals and releases, so the reply to the first request does not show that it votes.
+func TestNodeThatReturnsInQuarantineAfterAFreezeIsNotReportedAsVoting(t *testing.T) {
+	t.Parallel()
+	runWithFakes(t, "guard", func(f *fakeFixture) {
+		f.markAsDown()
+		thawTimers := f.freeze(time.Second)
+		defer thawTimers()
+		f.master.delayReplies("info server", 0)
+		f.master.stubReplies("admit", abstainingStatus("quarantine", "9000"))
+		f.run("extend k mine -> granted")
+		f.run("told -> timeout quarantine")
+	})
+}
+
 func TestRunningProcessKeepsFailingFast(t *testing.T) {
 	t.Parallel()
 	runWithFakes(t, "", func(f *fakeFixture) {

@@ -119,6 +119,7 @@ func (w *worker) reconnect() error {
 	}
 	n.updateLingerLocked()
 	n.deadlines.restart(time.Now())
+	n.status.RecordHandshake(conn.Abstention())
 	return nil
 }
 

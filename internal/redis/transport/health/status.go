@@ -167,6 +167,14 @@ func (r *StatusReporter) RecordReconnect(abstention error) {
 	r.recordUp(reasonIncludingTransitions(abstention))
 }
 
+// RecordHandshake records the result of a handshake that was made for a request. abstention is the reason why the node
+// does not vote, or nil. A node that is down stays so, and the reason is reported when it returns.
+func (r *StatusReporter) RecordHandshake(abstention error) {
+	if r.isDown() {
+		r.abstention = reasonIncludingTransitions(abstention)
+	}
+}
+
 // RecordAnsweredBatch records that the server has answered a whole batch. A node that is down counts as up again if it
 // has had no session fault for a second. This lets a node recover even if it receives no lock requests.
 func (r *StatusReporter) RecordAnsweredBatch(now time.Time) {
