@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/auth"
 
 	"github.com/quorumlock/redlock/internal/redis/driver"
 	"github.com/quorumlock/redlock/internal/redis/goredis/userclient"
@@ -167,4 +168,34 @@ func TestQueryThatFindsAClosedConnectionIsRepeated(t *testing.T) {
 		results = results[1:]
 		return result
 	}))
+}
+
+// countingStream is a streaming credentials provider that counts the calls that it receives.
+type countingStream struct{ subscribed, unsubscribed atomic.Int32 }
+
+func (s *countingStream) Subscribe(auth.CredentialsListener) (auth.Credentials, auth.UnsubscribeFunc, error) {
+	s.subscribed.Add(1)
+	unsubscribe := func() error {
+		s.unsubscribed.Add(1)
+		return nil
+	}
+	return auth.NewBasicCredentials("", ""), unsubscribe, nil
+}
+
+// go-redis 9.17 keeps the buffers of each connection for which it has subscribed, until the client is closed.
+func TestLookupKeepsNoSubscriptionToCredentials(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newFakeNetwork(t)
+		n.slotsReplies.Store("seed:1", clusterSlotsReply("seed", "seed", "id"))
+		stream := new(countingStream)
+		options := &redis.ClusterOptions{
+			Addrs: []string{"seed:1"}, Dialer: n.dial, NewClient: n.newClient, StreamingCredentialsProvider: stream,
+		}
+		_, l := newVoterLocator(t, FromOptions(options, timeout, false))
+		for range 3 {
+			requireMaster(t, l, "seed:1")
+		}
+		require.Equal(t, "subscriptions", stream.subscribed.Load(), 3)
+		require.Equal(t, "ended subscriptions", stream.unsubscribed.Load(), 3)
+	})
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/redis/driver"
+	"github.com/quorumlock/redlock/internal/redis/goredis/userclient"
 )
 
 // serverClient is the client of one server. It runs one query at a time, each on a new connection. An open connection
@@ -33,7 +34,21 @@ type query struct {
 func newServerClient(to destination, client *redis.Client) *serverClient {
 	s := &serverClient{destination: to, client: client, dial: client.Options().Dialer}
 	client.Options().Dialer = driver.WithoutDialErrors(s.dialForQuery)
+	replaceStreamingCredentials(client.Options())
 	return s
+}
+
+// replaceStreamingCredentials makes a client ask its streaming provider once for each connection. go-redis 9.17 would
+// keep the listener and the buffers of every connection that it has found closed, which is 64 KB for each query.
+func replaceStreamingCredentials(options *redis.Options) {
+	stream := options.StreamingCredentialsProvider
+	if stream == nil {
+		return
+	}
+	options.StreamingCredentialsProvider = nil
+	options.CredentialsProviderContext = func(ctx context.Context) (user, password string, err error) {
+		return userclient.CurrentCredentials(ctx, stream)
+	}
 }
 
 // query calls send, which must send one command or pipeline with the given context, and returns its error.

@@ -12,6 +12,7 @@ import (
 	"github.com/redis/go-redis/v9/auth"
 
 	"github.com/quorumlock/redlock/internal/redis/goredis/background"
+	"github.com/quorumlock/redlock/internal/redis/goredis/userclient"
 )
 
 // credentialsRefreshInterval is how often a credentials provider is polled, if it does not announce changes.
@@ -167,7 +168,7 @@ func (c *credentials) subscribeOnce(ctx context.Context) {
 		return
 	}
 	versionBefore := c.version.Load()
-	initial, unsubscribe, err := c.subscribe(ctx)
+	initial, unsubscribe, err := userclient.Subscribe(ctx, c.stream, c)
 	c.mu.Lock()
 	c.callErr = err
 	if err == nil {
@@ -181,18 +182,6 @@ func (c *credentials) subscribeOnce(ctx context.Context) {
 	if c.call.UntilClosed.Err() != nil {
 		c.close() // The client was closed before there was a subscription to end.
 	}
-}
-
-// cancellableStream is the method of auth.ContextStreamingCredentialsProvider, which older versions of go-redis lack.
-type cancellableStream interface {
-	SubscribeWithContext(context.Context, auth.CredentialsListener) (auth.Credentials, auth.UnsubscribeFunc, error)
-}
-
-func (c *credentials) subscribe(ctx context.Context) (auth.Credentials, auth.UnsubscribeFunc, error) {
-	if stream, ok := c.stream.(cancellableStream); ok {
-		return stream.SubscribeWithContext(ctx, c)
-	}
-	return c.stream.Subscribe(c)
 }
 
 // OnNext receives new credentials from the stream.
