@@ -199,3 +199,29 @@ func TestLookupKeepsNoSubscriptionToCredentials(t *testing.T) {
 		require.Equal(t, "ended subscriptions", stream.unsubscribed.Load(), 3)
 	})
 }
+
+// go-redis hands the result of an abandoned dial to the next command that waits for a connection. Its own TLS dialer
+// ignores the context before version 9.24.
+func TestLateDialOfAnEarlierQueryDoesNotFailTheNext(t *testing.T) {
+	for _, isCancellable := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			n := newFakeNetwork(t)
+			n.slotsReplies.Store("seed:1", clusterSlotsReply("master", "replica", "id"))
+			dial := func(ctx context.Context, network, addr string) (net.Conn, error) {
+				time.Sleep(timeout)
+				if isCancellable && ctx.Err() != nil {
+					return nil, ctx.Err()
+				}
+				return n.dial(ctx, network, addr)
+			}
+			options := &redis.ClusterOptions{Addrs: []string{"seed:1"}, Dialer: dial, NewClient: n.newClient}
+			_, l := newVoterLocator(t, FromOptions(options, timeout, false))
+			ctx, cancel := context.WithTimeout(t.Context(), timeout/2)
+			defer cancel()
+			_ = l.ask(ctx, "seed:1")
+			err := l.ask(t.Context(), "seed:1").err
+			time.Sleep(timeout) // The last dial must end inside the bubble.
+			require.NoError(t, err)
+		})
+	}
+}

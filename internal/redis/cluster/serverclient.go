@@ -20,15 +20,9 @@ type serverClient struct {
 	client      *redis.Client
 	// dial is the Dialer with which client was created.
 	dial driver.DialFunc
-	// latestQuery is nil before the first query. go-redis dials on a goroutine that may outlast the query.
-	latestQuery atomic.Pointer[query]
-}
-
-// query is the state of one call of [serverClient.query].
-type query struct {
-	// ctx is cancelled when the call returns.
-	ctx       context.Context
-	hasDialed atomic.Bool
+	// latestQuery is cancelled when the latest query returns. It is nil before the first query. go-redis reads it on a
+	// goroutine that may outlast the query.
+	latestQuery atomic.Pointer[context.Context]
 }
 
 func newServerClient(to destination, client *redis.Client) *serverClient {
@@ -55,11 +49,11 @@ func replaceStreamingCredentials(options *redis.Options) {
 func (s *serverClient) query(ctx context.Context, send func(context.Context, *redis.Client) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	current := &query{ctx: ctx}
-	s.latestQuery.Store(current)
+	s.latestQuery.Store(&ctx)
 	err := send(ctx, s.client)
-	if errors.Is(err, net.ErrClosed) && !current.hasDialed.Load() {
-		// On Windows, go-redis does not inspect idle connections, and so has tried that of an earlier query.
+	if errors.Is(err, net.ErrClosed) && ctx.Err() == nil {
+		// go-redis has used the connection of an earlier query. That happens if its dial ended late, and on Windows, where
+		// go-redis does not inspect idle connections.
 		return send(ctx, s.client)
 	}
 	return err
@@ -68,20 +62,24 @@ func (s *serverClient) query(ctx context.Context, send func(context.Context, *re
 // dialForQuery returns a connection that is closed when the query ends. go-redis does not interrupt a read when its
 // context is cancelled. The dial ends with the query too, or it would occupy the pool that later queries need.
 func (s *serverClient) dialForQuery(ctx context.Context, network, addr string) (net.Conn, error) {
-	current := s.latestQuery.Load()
-	if current == nil {
+	latestQuery := s.latestQuery.Load()
+	if latestQuery == nil {
 		return nil, net.ErrClosed
 	}
-	current.hasDialed.Store(true)
+	query := *latestQuery
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	stopWatchingQuery := context.AfterFunc(current.ctx, cancel)
+	stopWatchingQuery := context.AfterFunc(query, cancel)
 	defer stopWatchingQuery()
 	conn, err := s.dial(ctx, network, addr)
 	if err != nil {
 		return nil, err
 	}
-	context.AfterFunc(current.ctx, func() { _ = conn.Close() })
+	context.AfterFunc(query, func() { _ = conn.Close() })
+	if query.Err() != nil {
+		// go-redis may hand this result to the next query, which must not mistake it for a failure of the server.
+		return singleUseConn{Conn: driver.NoConn{Err: net.ErrClosed}}, nil
+	}
 	return singleUseConn{Conn: withTLSAlerts(conn)}, nil
 }
 
