@@ -15,8 +15,9 @@ import "time"
 
 const (
 	heartbeatInterval = 100 * time.Millisecond
-	// minFreeze is the shortest interruption that counts as a freeze. It is well above the pauses that a CPU quota or
-	// the garbage collector causes, because a running process must keep failing fast during an outage.
+	// minFreeze is the gap between two heartbeats above which the process counts as frozen. A pause of up to
+	// minFreeze - heartbeatInterval never counts. That covers the garbage collector and one period of a CPU quota,
+	// because a running process must keep failing fast during an outage.
 	minFreeze = 300 * time.Millisecond
 )
 
