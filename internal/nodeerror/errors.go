@@ -95,7 +95,10 @@ func (q quarantineError) Left() time.Duration { return q.remaining }
 func (q quarantineError) Unwrap() error { return ErrQuarantine }
 
 func (q quarantineError) Error() string {
-	return fmt.Sprintf("%v for another %v: %s", ErrQuarantine, q.remaining, q.cause)
+	// Whole seconds let a message merge the errors of nodes that started together. The time is rounded up, so that the
+	// quarantine is over for a user who waits that long.
+	roundedUp := (q.remaining + time.Second - 1).Truncate(time.Second)
+	return fmt.Sprintf("%v for another %v: %s", ErrQuarantine, roundedUp, q.cause)
 }
 
 // WaitsOutLongLocks returns the ErrCatchingUp of a node that gets no copy of the long locks, for the reason obstacle.

@@ -53,7 +53,7 @@ func TestWhichNodesAreProbedUrgently(t *testing.T) {
 }
 
 // While the circuit is open, requests fail with the latest cause. The error keeps the time at which the node went down,
-// which ends in ".001" here.
+// which ends in ":00" here.
 func TestRequestsFailWithErrorOfLastProbe(t *testing.T) {
 	t.Parallel()
 	for settings, afterEOF := range map[string]string{
@@ -62,14 +62,13 @@ func TestRequestsFailWithErrorOfLastProbe(t *testing.T) {
 		"tls": `unknown error permanent unsent "WRONGPASS"`,
 	} {
 		runWithFakes(t, settings+" guard watching", func(f *fakeFixture) {
-			f.run("sleep 1ms")
 			f.openCircuit(syscall.ECONNREFUSED)
 			for _, c := range []struct {
 				cause  error
 				result string
 			}{
 				{io.EOF, `unknown error unsent "EOF"`},
-				{errWrongPassword, `unknown error permanent unsent "WRONGPASS" ".001: "`},
+				{errWrongPassword, `unknown error permanent unsent "WRONGPASS" ":00: "`},
 				{io.EOF, afterEOF},
 				{syscall.ECONNREFUSED, `unknown error unsent "refused"`},
 			} {

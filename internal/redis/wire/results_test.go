@@ -149,8 +149,8 @@ func TestAnAbstentionSaysWhyAndWhetherWaitingHelps(t *testing.T) {
 		{list("config", "9", "5"), "list 5 nodes, but this client lists 3", 0, true},
 		{list("replica"), "is a replica", 0, true},
 		{list("evicts"), "node has evicted keys", 0, true},
-		{list("quarantine", "9"), "another 9ms: the node is new", 9 * ms, false},
-		{list("quarantine", "9", "evicted"), "another 9ms: the node has evicted keys", 9 * ms, false},
+		{list("quarantine", "9"), "another 1s: the node is new", 9 * ms, false},
+		{list("quarantine", "9", "evicted"), "another 1s: the node has evicted keys", 9 * ms, false},
 		{list("missing"), nodeerror.ReplicasMissing("").Error(), 0, false},
 		{list("behind"), "catching up", 0, false},
 	} {

@@ -124,7 +124,8 @@ func (b *Breaker) countStrayBatch(now time.Time) int {
 func (b *Breaker) SetCause(cause error, permanent bool) {
 	b.permanent = permanent
 	b.refused = !permanent && isRefusal(cause)
-	b.err = fmt.Errorf("the node has been marked as down since %s: %w", b.openedAt.Format("15:04:05.000"), cause)
+	// Whole seconds let a message merge the errors of nodes that failed together.
+	b.err = fmt.Errorf("the node has been marked as down since %s: %w", b.openedAt.Format(time.TimeOnly), cause)
 }
 
 // isRefusal reports whether a dial has failed at once, after any look-up of a name.
