@@ -72,6 +72,23 @@ func TestHeldLocksExpireAndAreLostTogether(t *testing.T) {
 	}
 }
 
+func TestFailedReleasesOfManySharedLocksAreCounted(t *testing.T) {
+	ctx := t.Context()
+	fleet := redlocktest.New(t, 1)
+	lockers, err := groups.Open(fleet.URLs(), redlock.WithTTL(clitest.SlowTTL), redlock.WithNodeTimeout(clitest.SlowTimeout))
+	require.NoError(t, err)
+	defer lockers.Close()
+	require.NoError(t, lockers.Bootstrap(ctx))
+	command := Command{Names: strings.Split("abcdefghijkl", ""), Shared: true}
+	held, err := command.acquire(ctx, lockers)
+	require.NoError(t, err)
+	for _, name := range command.Names {
+		require.NoError(t, fleet.Nodes()[0].Client().Del(ctx, name).Err())
+	}
+
+	clitest.AssertMatches(t, fmt.Sprint(held.release()), `^redlock: "a": lock lost.*; and 2 more$`)
+}
+
 func TestLossBeforeTheCommandCountsAsNoQuorum(t *testing.T) {
 	command := Command{Names: []string{"a"}}
 	if status := command.reportNotAcquired(cli.Streams{Stderr: io.Discard}, nil, redlock.ErrLost); status != exitNoQuorum {

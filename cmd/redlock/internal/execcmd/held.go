@@ -3,11 +3,13 @@ package execcmd
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/excerpt"
 	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/multilock"
 	"github.com/quorumlock/redlock/redlock"
@@ -45,7 +47,10 @@ func (h heldLocks) release() error {
 	for _, lock := range h.locks {
 		failures = append(failures, wrapWithLockNames(lock.Unlock(context.Background()), lock.Name()))
 	}
-	return errors.Join(failures...)
+	if err := errs.Join(failures...); err != nil {
+		return fmt.Errorf("redlock: %w", err)
+	}
+	return nil
 }
 
 // releaseSet unlocks the multilock h.set. If several of its locks fail, it returns only one of the errors.
@@ -144,11 +149,8 @@ func messageWithoutRedlockPrefix(err error) string {
 	return strings.TrimPrefix(err.Error(), "redlock: ")
 }
 
-// quoteNames returns the names in quotes, separated by commas. Long names are truncated.
+// quoteNames returns the names in quotes, separated by commas. Long names and long lists are truncated.
 func quoteNames(names []string) string {
-	quoted := make([]string, len(names))
-	for i, name := range names {
-		quoted[i] = errs.Quote(name)
-	}
-	return strings.Join(quoted, ", ")
+	const maxShown = 10
+	return excerpt.List(names, maxShown, excerpt.Quote)
 }

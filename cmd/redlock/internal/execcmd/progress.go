@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -15,6 +14,7 @@ import (
 	"github.com/quorumlock/redlock/cmd/redlock/internal/lockview"
 	"github.com/quorumlock/redlock/groups"
 	"github.com/quorumlock/redlock/internal/locker/claim"
+	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 	"github.com/quorumlock/redlock/redlock"
@@ -189,15 +189,14 @@ func (m *progressMonitor) awaitNextCheck(ctx context.Context) {
 // describeOutageLocked names the faults of the first fleet in which no majority is left, and otherwise returns "".
 func (m *progressMonitor) describeOutageLocked() string {
 	for _, fleet := range m.fleets {
-		var faults []string
+		var faults []error
 		for _, n := range fleet {
 			if err := m.faultsByNode[n.Name()]; err != nil {
-				faults = append(faults, fmt.Sprintf("%s: %v", n.Name(), err))
+				faults = append(faults, fmt.Errorf("node %s: %w", n.Name(), err))
 			}
 		}
 		if len(faults) > 0 && len(fleet)-len(faults) < quorum.Majority(len(fleet)) {
-			slices.Sort(faults)
-			return fmt.Sprintf("no quorum: %d of %d nodes did not vote: %s", len(faults), len(fleet), strings.Join(faults, "; "))
+			return fmt.Sprintf("no quorum: %d of %d nodes did not vote: %v", len(faults), len(fleet), errs.Join(faults...))
 		}
 	}
 	return ""

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
+	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 )
@@ -46,10 +47,19 @@ func TestWaitExplainsAnOutage(t *testing.T) {
 		emit(redlock.NodeDown, node.ErrTimeout, "/a", "/d", "/e")
 		assertNewNotices("")
 		emit(redlock.NodeDown, node.ErrReplica, "/c")
-		assertNewNotices("no quorum: 2 of 3 nodes did not vote: /a: " + node.ErrTimeout.Error() + "; /c: " + node.ErrReplica.Error())
+		assertNewNotices("no quorum: 2 of 3 nodes did not vote: node /a: " + errs.TextWithoutPrefix(node.ErrTimeout) +
+			"; node /c: " + errs.TextWithoutPrefix(node.ErrReplica))
+		emit(redlock.NodeDown, node.ErrTimeout, "/c")
+		assertNewNotices("no quorum: 2 of 3 nodes did not vote: nodes /a, /c: " + errs.TextWithoutPrefix(node.ErrTimeout))
 		emit(redlock.NodeUp, nil, "/c")
 		assertNewNotices("held by web-3")
 	})
+}
+
+func TestLongListOfNamesIsCounted(t *testing.T) {
+	if got := quoteNames(make([]string, MaxSharedNames)); !strings.HasSuffix(got, `"" and 4990 more`) {
+		t.Errorf("got %.100s", got)
+	}
 }
 
 // A quarantine error is still reported for one TTL, even if a later renewal succeeds.
