@@ -5,12 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/internal/redis/address"
 	"github.com/quorumlock/redlock/internal/redis/driver"
 	"github.com/quorumlock/redlock/internal/redis/goredis"
@@ -34,30 +34,45 @@ import (
 // guard and groups options are included in [Node.URL], but not in [Node.Options] or [Fleet.Clients]. A cluster URL with
 // ?guard=best-effort has no voters and is rejected.
 func Before(urls []string) (*Fleet, error) {
+	masters, err := mastersAt(urls)
+	if err != nil {
+		return nil, fmt.Errorf("redlocktest: %w", err)
+	}
 	f := newFleet(Abilities{Network: true, Tap: true})
-	addresses, errs := address.ParseList(urls)
-	for i, parseErr := range errs {
-		errs[i] = fmt.Errorf("redlocktest: %w", parseErr)
-	}
-	if len(errs) > 0 {
-		return nil, errors.Join(errs...)
-	}
-	for i, master := range slices.Concat(address.Fleets(addresses)...) {
+	var faults []error
+	for i, master := range masters {
 		n, err := startNode(func(n *Node) error { return n.configureExternal(master) })
 		if err != nil {
-			errs = append(errs, fmt.Errorf("redlocktest: node %d: %w", i+1, err))
+			faults = append(faults, fmt.Errorf("node %d: %w", i+1, err))
 			continue
 		}
 		f.nodes = append(f.nodes, n)
 	}
-	if len(urls) == 0 {
-		errs = append(errs, errors.New("redlocktest: no nodes: at least one URL is required"))
-	}
-	if err := errors.Join(errs...); err != nil {
+	if err := errs.Join(faults...); err != nil {
 		f.Close()
-		return nil, err
+		return nil, fmt.Errorf("redlocktest: %w", err)
 	}
 	return f, nil
+}
+
+// mastersAt returns the address of each node of all groups.
+func mastersAt(urls []string) (masters []*address.Address, err error) {
+	if len(urls) == 0 {
+		return nil, errors.New("no nodes: at least one URL is required")
+	}
+	addresses, faults := address.ParseList(urls)
+	if faults != nil {
+		return nil, errs.Join(faults...)
+	}
+	groups := address.GroupCount(addresses)
+	for group := range groups {
+		nodes, err := address.Fleet(addresses, group, groups)
+		if err != nil {
+			return nil, err
+		}
+		masters = append(masters, nodes...)
+	}
+	return masters, nil
 }
 
 // externalTimeout limits each reply of a Sentinel. A whole dial to an existing server may take twice as long.

@@ -178,6 +178,14 @@ func TestBefore(t *testing.T) {
 	})
 }
 
+func TestBeforeRejectsInvalidLists(t *testing.T) {
+	t.Parallel()
+	_, err := Before(make([]string, 1000))
+	require.ErrorContains(t, err, "redlocktest: nodes 1, 2, 3, 4, 5 and 995 more: address is empty")
+	_, err = Before(slices.Repeat([]string{"redis+cluster://" + New(t, 1).Nodes()[0].Addr() + "?voters=100"}, 11))
+	require.ErrorContains(t, err, "too many nodes")
+}
+
 // The proxy does the TLS handshake itself, and Kill must not wait for a master that hangs in it.
 func TestKillCancelsDialToExternalMaster(t *testing.T) {
 	silentMaster, err := net.Listen("tcp", "127.0.0.1:0")
