@@ -18,6 +18,9 @@ var lastComment = regexp.MustCompile(`(?s)^(.*)[\s\p{Zs}]#(.*)$`)
 // cutComment returns the part of a text before its comment. It returns false if there is no comment, or if the # is
 // more likely a part of a password.
 func cutComment(text string) (before string, found bool) {
+	if !strings.Contains(text, "#") {
+		return "", false // The regular expression would double the time that Parse takes for a long address.
+	}
 	match := lastComment.FindStringSubmatch(text)
 	if match == nil {
 		return "", false
@@ -27,6 +30,7 @@ func cutComment(text string) (before string, found bool) {
 	startsWithSpace := after == "" || after != strings.TrimLeftFunc(after, unicode.IsSpace)
 	switch {
 	case mayEndInPassword(before):
+		// The # may be inside the password, especially if an option seems to follow it.
 		return before, startsWithSpace && !strings.Contains(after, "=")
 	case strings.Contains(after, "@"):
 		// The @ either ends a password, or belongs to an email address in the comment.
