@@ -29,8 +29,8 @@ const listPageSize = 256
 // including locks created by other libraries, are omitted. If the database contains large values, grant the Redis user
 // permission to call STRLEN. Without it, List has to read those values, which stalls the server.
 //
-// List is not supported if a ClusterClient was passed to [New]. It returns [ErrConfig] if prefix is longer than the name of
-// any permit can be, which is about 128 KiB.
+// List is not supported if a ClusterClient was passed to [New]. It returns [ErrConfig] if prefix is longer than about
+// 128 KiB, the maximum length of a permit's name.
 func (l *Locker) List(ctx context.Context, prefix string) ([]State, error) {
 	defer runtime.KeepAlive(l)
 	if err := limits.CheckLength("the prefix", prefix, keyspace.MaxSlotNameBytes); err != nil {

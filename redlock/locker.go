@@ -194,8 +194,8 @@ func engineConfig(s settings.Locker) engine.Config {
 	return engine.Config{Settings: s, NewNodeError: newNodeError, NewUnreleasedError: newUnreleasedError}
 }
 
-// NewNodes creates a Locker from custom implementations of [node.Node], such as simulated nodes. The caller retains
-// ownership of the nodes, of which there may be up to 1,000. Each node must enforce its own request timeout.
+// NewNodes creates a Locker from custom implementations of [node.Node], such as simulated nodes. It accepts up to
+// 1,000 nodes, and the caller retains ownership of them. Each node must enforce its own request timeout.
 //
 // When the restart guard is enabled, lock TTLs are limited to the value of [WithMaxTTL], or to the Locker's TTL if that
 // option is not set. Keep this limit at or below the nodes' MaxTTL. The Locker does not monitor custom nodes, so it

@@ -238,7 +238,7 @@ func WithEarlyUnlock() Option {
 // WithNodeNames sets the names used to identify nodes in errors, events and logs. List them in the same order as the
 // nodes passed to [New], [NewClients] or [Open]. By default, a node is identified by its client's address. Because
 // go-redis does not expose the address of a Sentinel client, Sentinel nodes are identified by position, such as
-// "sentinel#3" for the third node. Names must be distinct, and have between 1 byte and 64 KiB.
+// "sentinel#3" for the third node. Names must be distinct and not empty, and are limited to 64 KiB.
 func WithNodeNames(names ...string) Option {
 	copies := make([]string, len(names))
 	for i, name := range names {

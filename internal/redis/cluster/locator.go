@@ -171,7 +171,7 @@ func (l *locator) serversToAsk() []string {
 	for _, i := range rand.Perm(len(l.members))[:min(len(l.members), maxMembersAsked)] {
 		addrs = append(addrs, l.members[i].Addr)
 	}
-	members := addrs
+	members := addrs // Comparing each seed with the other seeds as well would take quadratic time.
 	for _, i := range rand.Perm(len(l.cluster.Seeds)) {
 		if seed := l.cluster.Seeds[i]; !slices.Contains(members, seed) {
 			addrs = append(addrs, seed)
