@@ -29,7 +29,8 @@ type releaseRule struct {
 }
 
 var (
-	certainMiss = releaseRule{timeLeftDivisor: 16, overrunDivisor: 500}
+	// immediateMiss counts without a repetition.
+	immediateMiss = releaseRule{timeLeftDivisor: 16, overrunDivisor: 500}
 	// suspectedMiss counts only if it repeats.
 	suspectedMiss = releaseRule{timeLeftDivisor: 2, overrunDivisor: 32}
 )
@@ -64,7 +65,7 @@ func (cc *callChecker) missesOf(calls []*call) (misses []miss) {
 		case !c.mayBeDemoted():
 		case c.timedOutInQueue():
 			misses = append(misses, cc.missKnownAt(c, c.Return))
-		case certainMiss.matches(c, last):
+		case immediateMiss.matches(c, last):
 			misses = append(misses, cc.missKnownAt(c, last.Freed))
 			// The library has measured the release more exactly, and may only have suspected a miss.
 			fallthrough
