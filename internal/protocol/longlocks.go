@@ -60,6 +60,7 @@ type longLockFields struct {
 	unlistedTTL time.Duration
 	tombstone   Tombstone
 	pageBytes   int
+	unread      int
 
 	hasPlaceholders bool
 }
@@ -119,6 +120,8 @@ type LongLockPage struct {
 	Cursor string
 	// Locks are the entries on this page.
 	Locks []LongLock
+	// Unread is the number of entries after this page.
+	Unread int
 }
 
 // LongLockPageOf reads the reply to a ReadLongLocks.
@@ -128,11 +131,12 @@ func LongLockPageOf(reply *Reply) LongLockPage {
 		Data:   reply.Identity,
 		Cursor: reply.Key,
 		Locks:  reply.long.orZero().locks,
+		Unread: reply.long.orZero().unread,
 	}
 }
 
 func (p LongLockPage) Reply() Reply {
-	return Reply{Vote: GrantedIf(p.Votes), Identity: p.Data, Key: p.Cursor, long: &longLockFields{locks: p.Locks}}
+	return Reply{Vote: GrantedIf(p.Votes), Identity: p.Data, Key: p.Cursor, long: &longLockFields{locks: p.Locks, unread: p.Unread}}
 }
 
 // CopyLongLocks is a request that sets long locks on a node that has not caught up yet. The node refuses if it

@@ -12,7 +12,12 @@ import (
 	"github.com/quorumlock/redlock/quorum"
 )
 
+// maxReadsPerEntry limits how many entries a client reads, relative to the length of the list at the first page. Renewed
+// and new locks move to the end of the list, so a client on a slow link might otherwise never reach the end.
+const maxReadsPerEntry = 4
+
 var (
+	errReadTooSlow   = errors.New("the node's list of locks changes faster than this client can read it")
 	errSourceChanged = errors.New("the node lost data while its list of long locks was being read")
 	errKeysForbidden = errors.New("to copy long locks, run a client with permission to read and write all lock keys")
 )
@@ -21,11 +26,19 @@ var (
 func (a *Admin) listPages(i int, read protocol.ReadLongLocks) iter.Seq2[protocol.LongLockPage, error] {
 	return func(yield func(protocol.LongLockPage, error) bool) {
 		var previous protocol.LongLockPage
+		var readsLeft int
 		for {
 			read.Cursor = previous.Cursor
 			page, err := a.readPage(i, read)
 			if err == nil && previous.Cursor != "" && page.Data != previous.Data {
 				err = a.group.NodeError(i, errSourceChanged)
+			}
+			if previous.Cursor == "" {
+				readsLeft = maxReadsPerEntry * (len(page.Locks) + page.Unread)
+			}
+			readsLeft -= len(page.Locks)
+			if err == nil && page.Unread > 0 && readsLeft <= 0 {
+				err = a.group.NodeError(i, errReadTooSlow)
 			}
 			wantsMore := yield(page, err)
 			if !wantsMore || err != nil || page.Cursor == "" {

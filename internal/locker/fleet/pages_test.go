@@ -1,6 +1,7 @@
 package fleet
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -118,6 +119,23 @@ func TestCopyIsRetriedAfterAnyLostRequest(t *testing.T) {
 			require.Equal(t, "the copy counts as complete", catchUp.LongLockStep == protocol.LongLocksDone, isLast)
 		})
 	}
+}
+
+// Renewals keep adding entries after the cursor. A client that kept reading would hold the turn, so that no other client
+// could copy, and would never ask the node to vote after waiting out the locks.
+func TestCopyEndsIfTheListChangesFasterThanItIsRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFleetWithNodeBehind(2)
+		source := f.nodes[1]
+		source.addLongLock("k", time.Hour)
+		endless := protocol.LongLockPage{Votes: true, Cursor: "next", Locks: source.longLocks, Unread: 9}
+		source.replyByOp[protocol.OpReadLongLocks] = endless.Reply()
+		f.lostRequest = 1000 // This ends the test if the client does not give up.
+		plan, _ := f.planCatchUp(0)
+		err := f.newCopyJob(0, plan).run()
+		require.Equal(t, "the client has given up", errors.Is(err, errReadTooSlow), true)
+		require.Equal(t, "pages", len(source.received(protocol.OpReadLongLocks)), maxReadsPerEntry*10)
+	})
 }
 
 // The turn is a client's exclusive right to copy locks to a node. Node 0 refuses it, so the job must stop before it

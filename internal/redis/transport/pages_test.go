@@ -44,7 +44,7 @@ func (l *pagedList) add(expiry int64, keys ...string) []string {
 }
 
 // requirePage reads the next page, and compares its keys and whether it is the last.
-func (l *pagedList) requirePage(want []string, isLast bool) {
+func (l *pagedList) requirePage(want []string, isLast bool) protocol.LongLockPage {
 	l.t.Helper()
 	reply := l.sendShared(l.read.Request())()
 	require.NoError(l.t, reply.Err)
@@ -55,6 +55,7 @@ func (l *pagedList) requirePage(want []string, isLast bool) {
 	}
 	require.Equal(l.t, "the page is the last", page.Cursor == "", isLast)
 	l.read.Cursor = page.Cursor
+	return page
 }
 
 // binaryKeys returns keys of one length. Their suffixes include zero bytes, invalid UTF-8, and letters that a locale
@@ -130,7 +131,7 @@ func TestEachPageHasTheRequestedSize(t *testing.T) {
 		list.read.MaxBytes = 1
 		list.requirePage(keys[:1], false)
 		list.read.MaxBytes = 30 * entryBytes
-		list.requirePage(keys[1:31], false)
+		require.Equal(f.t, "unread entries", list.requirePage(keys[1:31], false).Unread, 29)
 		list.read.MaxBytes = 28*entryBytes + 1
 		list.requirePage(keys[31:], true)
 	})

@@ -13,9 +13,11 @@ import (
 func parseLongLockPage(_ *protocol.Request, result any) (reply protocol.Reply, ok bool) {
 	var page protocol.LongLockPage
 	var locks []any
-	if !unpackList(result, &page.Votes, &page.Data, &page.Cursor, &locks) {
+	var unread int64
+	if !unpackList(result, &page.Votes, &page.Data, &page.Cursor, &locks, &unread) {
 		return protocol.Reply{}, false
 	}
+	page.Unread = int(unread)
 	for triple := range slices.Chunk(locks, 3) {
 		var lock protocol.LongLock
 		if !unpackList(triple, &lock.Key, &lock.Value, &lock.Left) {

@@ -67,8 +67,9 @@ var resultsInFull = []struct {
 	{protocol.OpSurvey, list("id", "valid", "8", 2, 4), protocol.SurveyReply{
 		Identity: "id", State: protocol.StateValid, Now: 8, MaxTTL: 2 * ms, LongLockTTL: 4 * ms,
 	}.Reply()},
-	{protocol.OpReadLongLocks, list(1, "id", "7", list("k", "v", 5)), protocol.LongLockPage{
+	{protocol.OpReadLongLocks, list(1, "id", "7", list("k", "v", 5), 8), protocol.LongLockPage{
 		Votes: true, Data: "id", Cursor: "7", Locks: []protocol.LongLock{{Entry: protocol.Entry{Key: "k", Value: "v"}, Left: 5 * ms}},
+		Unread: 8,
 	}.Reply()},
 }
 
@@ -181,7 +182,7 @@ func TestHashTagIsRemovedFromReturnedKeys(t *testing.T) {
 	key := protocol.NodeSpaceOf(&rules).ToNode("k")
 	require.Equal(t, "scan", parse(protocol.OpScan, list("0", key), rules).Keys[0], "k")
 	require.Equal(t, "poll", parse(protocol.OpPoll, list("8", "7", 5, "", list(), list(), list(key, "v")), rules).Handed[0].Key, "k")
-	page := parse(protocol.OpReadLongLocks, list(1, "id", "", list(key, "v", 5)), rules)
+	page := parse(protocol.OpReadLongLocks, list(1, "id", "", list(key, "v", 5), 0), rules)
 	require.Equal(t, "long locks", protocol.LongLockPageOf(&page).Locks[0].Key, "k")
 }
 

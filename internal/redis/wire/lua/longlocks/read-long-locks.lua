@@ -9,12 +9,13 @@
 -- ARGV[3]     the eviction state; see evictions.lua
 -- ARGV[4]     '1' for the list of placeholders, else ''
 -- ARGV[5]     how many bytes of keys and values fill the page, or 0 for the largest size
--- Result      {votes, data, cursor, locks}, or the abstention that check_voter returns:
+-- Result      {votes, data, cursor, locks, unread}, or the abstention that check_voter returns:
 --             votes: 1 if this node votes, else 0
 --             data: a text that changes when the node loses data
 --             cursor: that of the next page, or '' after the last
 --             locks: for each entry its key, its value, and the ms that the value has left, or 0 if the
 --               value is gone or is a placeholder that the user may not copy
+--             unread: the number of entries after this page
 
 local votes, epoch, abstention = check_voter(KEYS[1], KEYS[2], ARGV[2], ARGV[3])
 if abstention then
@@ -115,4 +116,4 @@ while not is_complete() do
   end
 end
 local cursor = unread > 0 and string.format('%.0f:', last_score + 0) .. last_entry or ''
-return {votes and 1 or 0, data, cursor, locks}
+return {votes and 1 or 0, data, cursor, locks, unread}
