@@ -51,6 +51,9 @@ func (a *Admin) restoreVoteAfterQuarantine(i int, ignoreSilentNodes bool) (caugh
 		if !ok {
 			return false
 		}
+		if plan.survey.State != protocol.StateValid {
+			a.hasSeenQuarantine.Store(true)
+		}
 		placeholderWaitLeft -= a.offerPlaceholders(i, plan, began, placeholderWaitLeft)
 		if ignoreSilentNodes && plan.sources == nil {
 			plan.sources = plan.answering

@@ -75,6 +75,9 @@ type Admin struct {
 	// pageSizerByRoute maps a pageRoute to its *pageSizer.
 	pageSizerByRoute sync.Map
 
+	// hasSeenQuarantine is true once a catch-up job has found a node whose quarantine is not over.
+	hasSeenQuarantine atomic.Bool
+
 	// clearedEarlyByNode maps the index of a node to its identity when finishReleasesEarly last ran for it.
 	clearedEarlyByNode sync.Map
 

@@ -34,7 +34,7 @@ func TestCopyPagesAreLimitedByCountAndSize(t *testing.T) {
 		pageSizes      []int
 	}{
 		"many locks":  {protocol.LongLocksPerPage + 1, 0, []int{protocol.LongLocksPerPage, 1}},
-		"large locks": {5, halfPage, []int{1, 2, 2}},
+		"large locks": {5, halfPage, []int{2, 2, 1}},
 	} {
 		runInVirtualTime(t, name, func(t *testing.T) {
 			f := newFleetWithNodeBehind(2)

@@ -55,7 +55,12 @@ type pageRoute struct {
 // pageSizerFor returns the pageSizer for one operation on node i. It outlasts a copy, so that an attempt that has timed
 // out is followed by one with smaller pages.
 func (a *Admin) pageSizerFor(i int, op node.Op) *pageSizer {
-	sizer, _ := a.pageSizerByRoute.LoadOrStore(pageRoute{node: i, op: op}, newPageSizer(a.group.Settings.NodeTimeout))
+	initial := newPageSizer(a.group.Settings.NodeTimeout)
+	if !a.hasSeenQuarantine.Load() {
+		// A client that has missed the quarantine may be a scheduled job, which would exit before small pages have grown.
+		initial.limit = protocol.LongLockPageBytes
+	}
+	sizer, _ := a.pageSizerByRoute.LoadOrStore(pageRoute{node: i, op: op}, initial)
 	return sizer.(*pageSizer)
 }
 

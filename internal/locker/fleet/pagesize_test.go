@@ -82,9 +82,29 @@ func TestRetryOfACopyAsksForSmallerPages(t *testing.T) {
 		<-f.CatchUp(0)
 		<-f.CatchUp(0)
 		reads := source.received(protocol.OpReadLongLocks)
-		require.Equal(t, "the first size", protocol.ReadLongLocksOf(&reads[0]).MaxBytes, firstPageBytes)
-		require.Equal(t, "the second size", protocol.ReadLongLocksOf(&reads[1]).MaxBytes, firstPageBytes/2)
+		require.Equal(t, "the first size", protocol.ReadLongLocksOf(&reads[0]).MaxBytes, protocol.LongLockPageBytes)
+		require.Equal(t, "the second size", protocol.ReadLongLocksOf(&reads[1]).MaxBytes, protocol.LongLockPageBytes/2)
 	})
+}
+
+// A short-lived client has time for only a few round trips.
+func TestOnlyAClientThatMissedTheQuarantineBeginsWithFullPages(t *testing.T) {
+	for name, c := range map[string]struct {
+		state     protocol.State
+		wantBytes int
+	}{
+		"started after the quarantine": {protocol.StateValid, protocol.LongLockPageBytes},
+		"ran during the quarantine":    {protocol.StateEpoch, firstPageBytes},
+	} {
+		runInVirtualTime(t, name, func(t *testing.T) {
+			f := newFleetWithNodeBehind(2)
+			f.nodes[0].state = c.state
+			f.nodes[1].addLongLock("k", time.Hour)
+			<-f.CatchUp(0)
+			reads := f.nodes[1].received(protocol.OpReadLongLocks)
+			require.Equal(t, "the first size", protocol.ReadLongLocksOf(&reads[0]).MaxBytes, c.wantBytes)
+		})
+	}
 }
 
 // The turn is a client's exclusive right to copy locks to a node. If it lapsed, clients would keep interrupting each other.
