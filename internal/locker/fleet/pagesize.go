@@ -46,7 +46,8 @@ func newPageSizer(nodeTimeout time.Duration) *pageSizer {
 	return &pageSizer{nodeTimeout: nodeTimeout, limit: firstPageBytes, latency: nodeTimeout}
 }
 
-// pageRoute identifies pages that have a similar speed. The operation counts, because the two directions of a link differ.
+// pageRoute identifies pages that have a similar speed. It includes the operation, because a link may be faster in one
+// direction than in the other.
 type pageRoute struct {
 	node int
 	op   node.Op
@@ -71,7 +72,7 @@ func (s *pageSizer) maxBytes() int {
 	return s.limit
 }
 
-// record takes the size of a page, and the time until it was answered or has failed.
+// record adjusts the limit, given the size of a page and the time until its reply or failure.
 func (s *pageSizer) record(bytes int, took time.Duration, hasFailed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -79,12 +80,16 @@ func (s *pageSizer) record(bytes int, took time.Duration, hasFailed bool) {
 	if !hasFailed && (took < s.latency || s.limit == minPageBytes) {
 		s.latency = min(took, s.nodeTimeout)
 	}
-	// A page may use half of the time that the latency leaves. Scaling the latency along with the size errs on the safe side.
+	// The target is halfway between the latency and the node timeout.
 	wanted := (s.latency + s.nodeTimeout) / 2
+	// The estimate assumes that the whole time grows with the size. The latency does not, so the estimate is cautious.
 	factor := min(float64(wanted)/float64(max(took, 1)), maxPageGrowth)
 	fitting := int(factor * float64(bytes))
+	hasTimedOut := hasFailed && took >= wanted
+	// A page may also wait one round trip for earlier requests. Smaller pages would not avoid that wait.
+	wasTooLarge := bytes > minPageBytes && took >= s.nodeTimeout+s.latency
 	switch {
-	case took >= wanted:
+	case hasTimedOut || wasTooLarge:
 		s.limit = max(min(s.limit, fitting)/2, minPageBytes)
 	case !hasFailed:
 		s.limit = min(max(s.limit, fitting), protocol.LongLockPageBytes)

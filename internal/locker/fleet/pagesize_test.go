@@ -65,6 +65,28 @@ func TestPagesFitTheLink(t *testing.T) {
 	}
 }
 
+// On a distant or busy link, the time of a page varies regardless of its size.
+func TestOnlyADelayThatTheSizeExplainsShrinksPages(t *testing.T) {
+	const ms = time.Millisecond
+	for name, c := range map[string]struct {
+		bytes   int
+		took    time.Duration
+		shrinks bool
+	}{
+		"jitter":                        {firstPageBytes, 230 * ms, false},
+		"queued behind another request": {firstPageBytes, 300 * ms, false},
+		"a late page of one lock":       {60, 600 * ms, false},
+		"a late full page":              {firstPageBytes, 600 * ms, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			sizer := newPageSizer(250 * ms)
+			sizer.record(0, 150*ms, false)
+			sizer.record(c.bytes, c.took, false)
+			require.Equal(t, "pages have shrunk", sizer.maxBytes() < firstPageBytes, c.shrinks)
+		})
+	}
+}
+
 // An open circuit breaker fails requests immediately, which says nothing about the link.
 func TestImmediateFailureLeavesThePageSizeAlone(t *testing.T) {
 	sizer := newPageSizer(time.Second)
