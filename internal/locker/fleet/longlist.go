@@ -26,18 +26,23 @@ var (
 func (a *Admin) listPages(i int, read protocol.ReadLongLocks) iter.Seq2[protocol.LongLockPage, error] {
 	return func(yield func(protocol.LongLockPage, error) bool) {
 		var previous protocol.LongLockPage
-		var readsLeft int
+		var initialLength, entriesRead int
 		for {
 			read.Cursor = previous.Cursor
+			read.MaxBytes = a.pageSizerFor(i, protocol.OpReadLongLocks).maxBytes()
+			if entriesRead > initialLength {
+				// The list is changing. If round trips are slow, only large pages can overtake the new entries.
+				read.MaxBytes = protocol.LongLockPageBytes
+			}
 			page, err := a.readPage(i, read)
-			if err == nil && previous.Cursor != "" && page.Data != previous.Data {
+			entriesRead += len(page.Locks)
+			switch {
+			case err != nil:
+			case previous.Cursor == "":
+				initialLength = len(page.Locks) + page.Unread
+			case page.Data != previous.Data:
 				err = a.group.NodeError(i, errSourceChanged)
-			}
-			if previous.Cursor == "" {
-				readsLeft = maxReadsPerEntry * (len(page.Locks) + page.Unread)
-			}
-			readsLeft -= len(page.Locks)
-			if err == nil && page.Unread > 0 && readsLeft <= 0 {
+			case page.Unread > 0 && entriesRead >= maxReadsPerEntry*initialLength:
 				err = a.group.NodeError(i, errReadTooSlow)
 			}
 			wantsMore := yield(page, err)
@@ -49,10 +54,8 @@ func (a *Admin) listPages(i int, read protocol.ReadLongLocks) iter.Seq2[protocol
 	}
 }
 
-// readPage reads one page of a size that suits the link to node i.
+// readPage reads one page from node i, and records how long that took.
 func (a *Admin) readPage(i int, read protocol.ReadLongLocks) (protocol.LongLockPage, error) {
-	sizer := a.pageSizerFor(i, protocol.OpReadLongLocks)
-	read.MaxBytes = sizer.maxBytes()
 	began := time.Now()
 	reply, err := a.askAboutLongLocks(i, read.Request())
 	page := protocol.LongLockPageOf(&reply)
@@ -60,7 +63,7 @@ func (a *Admin) readPage(i int, read protocol.ReadLongLocks) (protocol.LongLockP
 	if err != nil {
 		bytes = read.MaxBytes
 	}
-	sizer.record(bytes, time.Since(began), err != nil)
+	a.pageSizerFor(i, protocol.OpReadLongLocks).record(bytes, time.Since(began), err != nil)
 	return page, err
 }
 

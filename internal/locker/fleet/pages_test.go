@@ -138,6 +138,23 @@ func TestCopyEndsIfTheListChangesFasterThanItIsRead(t *testing.T) {
 	})
 }
 
+// If round trips are slow, more locks may be added during each than a small page holds.
+func TestReadThatFallsBehindAsksForFullPages(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFleetWithNodeBehind(2)
+		f.hasSeenQuarantine.Store(true)
+		source := f.nodes[1]
+		source.addLongLock("k", time.Hour)
+		endless := protocol.LongLockPage{Votes: true, Cursor: "next", Locks: source.longLocks, Unread: 1}
+		source.replyByOp[protocol.OpReadLongLocks] = endless.Reply()
+		plan, _ := f.planCatchUp(0)
+		_ = f.newCopyJob(0, plan).run()
+		reads := source.received(protocol.OpReadLongLocks)
+		require.Equal(t, "the size within the initial list", protocol.ReadLongLocksOf(&reads[1]).MaxBytes, firstPageBytes)
+		require.Equal(t, "the size beyond it", protocol.ReadLongLocksOf(&reads[3]).MaxBytes, protocol.LongLockPageBytes)
+	})
+}
+
 // The turn is a client's exclusive right to copy locks to a node. Node 0 refuses it, so the job must stop before it
 // asks for tombstones (records of releases).
 func TestCopyEndsIfItLosesItsTurnWhileItLooksForTombstones(t *testing.T) {
