@@ -52,7 +52,7 @@ func (a *Admin) restoreVoteAfterQuarantine(i int, ignoreSilentNodes bool) (caugh
 			return false
 		}
 		if plan.survey.State != protocol.StateValid {
-			a.hasSeenQuarantine.Store(true)
+			a.beginsWithSmallPages.Store(true)
 		}
 		placeholderWaitLeft -= a.offerPlaceholders(i, plan, began, placeholderWaitLeft)
 		if ignoreSilentNodes && plan.sources == nil {

@@ -75,8 +75,8 @@ type Admin struct {
 	// pageSizerByRoute maps a pageRoute to its *pageSizer.
 	pageSizerByRoute sync.Map
 
-	// hasSeenQuarantine is true once a catch-up job has found a node whose quarantine is not over.
-	hasSeenQuarantine atomic.Bool
+	// beginsWithSmallPages is true once this client has seen a node in quarantine, or has failed to read a page.
+	beginsWithSmallPages atomic.Bool
 
 	// clearedEarlyByNode maps the index of a node to its identity when finishReleasesEarly last ran for it.
 	clearedEarlyByNode sync.Map

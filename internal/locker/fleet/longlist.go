@@ -62,6 +62,8 @@ func (a *Admin) readPage(i int, read protocol.ReadLongLocks) (protocol.LongLockP
 	bytes := pageBytes(page.Locks)
 	if err != nil {
 		bytes = read.MaxBytes
+		// If the link is too slow, a full first page would fail on every other route too.
+		a.beginsWithSmallPages.Store(true)
 	}
 	a.pageSizerFor(i, protocol.OpReadLongLocks).record(bytes, time.Since(began), err != nil)
 	return page, err

@@ -142,7 +142,7 @@ func TestCopyEndsIfTheListChangesFasterThanItIsRead(t *testing.T) {
 func TestReadThatFallsBehindAsksForFullPages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFleetWithNodeBehind(2)
-		f.hasSeenQuarantine.Store(true)
+		f.beginsWithSmallPages.Store(true)
 		source := f.nodes[1]
 		source.addLongLock("k", time.Hour)
 		endless := protocol.LongLockPage{Votes: true, Cursor: "next", Locks: source.longLocks, Unread: 1}

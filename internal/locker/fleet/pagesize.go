@@ -57,7 +57,7 @@ type pageRoute struct {
 // out is followed by one with smaller pages.
 func (a *Admin) pageSizerFor(i int, op node.Op) *pageSizer {
 	initial := newPageSizer(a.group.Settings.NodeTimeout)
-	if !a.hasSeenQuarantine.Load() {
+	if !a.beginsWithSmallPages.Load() {
 		// A client that has missed the quarantine may be a scheduled job, which would exit before small pages have grown.
 		initial.limit = protocol.LongLockPageBytes
 	}

@@ -106,6 +106,7 @@ func TestRetryOfACopyAsksForSmallerPages(t *testing.T) {
 		reads := source.received(protocol.OpReadLongLocks)
 		require.Equal(t, "the first size", protocol.ReadLongLocksOf(&reads[0]).MaxBytes, protocol.LongLockPageBytes)
 		require.Equal(t, "the second size", protocol.ReadLongLocksOf(&reads[1]).MaxBytes, protocol.LongLockPageBytes/2)
+		require.Equal(t, "the first size of a write", f.pageSizerFor(0, protocol.OpCopyLongLocks).maxBytes(), firstPageBytes)
 	})
 }
 
