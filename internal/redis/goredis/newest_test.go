@@ -6,10 +6,7 @@ import (
 	"testing"
 
 	"github.com/redis/go-redis/v9"
-	"github.com/redis/go-redis/v9/auth"
 )
-
-var _ cancellableStream = auth.ContextStreamingCredentialsProvider(nil)
 
 func TestUnwrapAutoPipeliner(t *testing.T) {
 	t.Parallel()
