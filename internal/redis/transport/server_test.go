@@ -189,7 +189,8 @@ func TestCluster(t *testing.T) {
 	a.run("pause")
 	b.run("pause")
 	f.run("3x acquire bar mine -> unknown timeout after=0..4s") // The node timeout applies, not the client's.
-	f.run("sleep 100ms")
+	// A batch does not count as failed if this process has stalled meanwhile, so a busy machine needs more than three.
+	f.run(`until acquire bar mine -> unknown timeout unsent "marked as down"`)
 	f.run("state -> down owing")
 	a.run("continue")
 	b.run("continue")

@@ -77,6 +77,13 @@ func (t *fixture) runHungNodesScenario(locker *redlock.Locker) {
 		})
 	}
 	_, err := locker.TryLock(ctx, "lock:z")
+	if !t.inBubble {
+		// On a busy machine this process may stall, and the Locker then tries the nodes again.
+		require.Eventually(t, hangTimeout, "a node is marked as down", func() bool {
+			_, err = locker.TryLock(ctx, "lock:z")
+			return strings.Contains(fmt.Sprint(err), "marked as down")
+		})
+	}
 	t.requireErrorMatches(err, redlock.ErrNoQuorum, "marked as down since")
 	t.assertFailedNodes(err, t.Node(0).Addr(), t.Node(1).Addr(), t.Node(2).Addr())
 	t.assertReturnsWithin(nodeTimeout, func() { t.requireErrorMatches(y.Unlock(ctx), redlock.ErrNoQuorum) })
