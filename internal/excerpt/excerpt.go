@@ -51,7 +51,7 @@ func characterStart(text string, offset int) int {
 }
 
 // List formats up to maxShown items and counts the others, as in "a, b and 3 more".
-func List(items []string, maxShown int, format func(string) string) string {
+func List[Item any](items []Item, maxShown int, format func(Item) string) string {
 	shown := make([]string, min(len(items), maxShown))
 	for i := range shown {
 		shown[i] = format(items[i])

@@ -1,11 +1,11 @@
 package supervisor
 
 import (
-	"fmt"
 	"strconv"
-	"strings"
 	"syscall"
 	"time"
+
+	"github.com/quorumlock/redlock/internal/excerpt"
 )
 
 // This file decides how long the processes of a stopping job may clean up.
@@ -64,13 +64,5 @@ func describePIDs(pids []int) string {
 	if len(pids) == 0 {
 		return ""
 	}
-	var listed []string
-	for _, pid := range pids[:min(len(pids), maxListedPIDs)] {
-		listed = append(listed, strconv.Itoa(pid))
-	}
-	text := strings.Join(listed, ", ")
-	if unlisted := len(pids) - len(listed); unlisted > 0 {
-		text += fmt.Sprintf(" and %d more", unlisted)
-	}
-	return " (PID " + text + ")"
+	return " (PID " + excerpt.List(pids, maxListedPIDs, strconv.Itoa) + ")"
 }
