@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/excerpt"
 	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/internal/locker/held"
 	"github.com/quorumlock/redlock/redlock"
@@ -43,7 +44,7 @@ func (lock *Lock) Reason() error {
 		return err
 	}
 	lost := lock.lifetime.ending.Load().member
-	return errs.Detail(redlock.ErrLost, errors.New(errs.Quote(lost.Name())), lost.LossError())
+	return errs.Detail(redlock.ErrLost, errors.New(excerpt.Quote(lost.Name())), lost.LossError())
 }
 
 // Context returns a context that is cancelled when the multi-lock is released or lost or a member's Locker begins to
@@ -148,7 +149,7 @@ func (lock *Lock) forEachLock(f func(*held.Handle) error) error {
 func (lock *Lock) joinErrors(results []error) error {
 	for i, err := range results {
 		if err != nil {
-			results[i] = fmt.Errorf("lock %s: %w", errs.Quote(lock.handles[i].Name()), err)
+			results[i] = fmt.Errorf("lock %s: %w", excerpt.Quote(lock.handles[i].Name()), err)
 		}
 	}
 	return errs.Join(results...)

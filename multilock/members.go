@@ -6,7 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/quorumlock/redlock/internal/locker/errs"
+	"github.com/quorumlock/redlock/internal/excerpt"
 	"github.com/quorumlock/redlock/internal/locker/held"
 	"github.com/quorumlock/redlock/internal/opaque"
 	"github.com/quorumlock/redlock/redlock"
@@ -87,7 +87,7 @@ func (t *lifetime) loseAllLocksIfSetIsLost() {
 		return
 	}
 	for _, l := range t.locks {
-		l.Lose(fmt.Errorf("lock %s in the same multi-lock was lost", errs.Quote(end.member.Name())))
+		l.Lose(fmt.Errorf("lock %s in the same multi-lock was lost", excerpt.Quote(end.member.Name())))
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/internal/excerpt"
 	"github.com/quorumlock/redlock/internal/limits"
 	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/internal/locker/settings"
@@ -136,5 +137,5 @@ func checkNamespaceOfCluster(s *settings.Locker) []error {
 	}
 	return []error{fmt.Errorf(
 		`the namespace %s contains "{", which would map all nodes to the same hash slot: remove the braces`,
-		errs.Quote(string(s.Keys.Namespace)))}
+		excerpt.Quote(string(s.Keys.Namespace)))}
 }

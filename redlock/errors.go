@@ -94,7 +94,7 @@ func (e *UnreleasedError) Error() string {
 	shown := min(len(e.Names), maxNamesInText)
 	quoted := make([]string, shown)
 	for i := range quoted {
-		quoted[i] = errs.Quote(e.Names[i])
+		quoted[i] = excerpt.Quote(e.Names[i])
 	}
 	text := fmt.Sprintf("%v: %v", ErrUnreleased, quoted)
 	if shown < len(e.Names) {

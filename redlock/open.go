@@ -7,6 +7,7 @@ import (
 	"io"
 	"slices"
 
+	"github.com/quorumlock/redlock/internal/excerpt"
 	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/internal/locker/settings"
 	"github.com/quorumlock/redlock/internal/redis/address"
@@ -127,7 +128,7 @@ func resolveOptionsFor(addresses []*address.Address, opts []Option) (settings.Lo
 	if inOptions != "" && inOptions != inAddresses {
 		return s, append(faults, fmt.Errorf(
 			"namespace %s in the URLs conflicts with %s from WithNamespace or --namespace: remove one of them",
-			errs.Quote(inAddresses), errs.Quote(inOptions)))
+			excerpt.Quote(inAddresses), excerpt.Quote(inOptions)))
 	}
 	return resolveOptions(append(slices.Clip(opts), WithNamespace(inAddresses)))
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/excerpt"
 	"github.com/quorumlock/redlock/internal/limits"
 	"github.com/quorumlock/redlock/internal/locker/claim"
 	"github.com/quorumlock/redlock/internal/locker/errs"
@@ -61,7 +62,7 @@ func (a *Acquirer) resolveValue(name, value string) (lock *held.Lock, faults []e
 	case lock.IsPermit() && lock.Name() == name:
 		// The nodes would not find the value under this name, and the permit would seem to be lost.
 		return nil, append(faults, fmt.Errorf(
-			"the value belongs to a permit of semaphore %s: use the methods of the permit's Lock instead", errs.Quote(name)))
+			"the value belongs to a permit of semaphore %s: use the methods of the permit's Lock instead", excerpt.Quote(name)))
 	}
 	return nil, faults
 }
@@ -79,7 +80,7 @@ func checkStoredValue(value string) error {
 	case value == "":
 		return errors.New("lock value is empty")
 	case protocol.IsMarker(value):
-		return fmt.Errorf("value %s is a marker for multiple holders: pass the value of a single holder", errs.Quote(value))
+		return fmt.Errorf("value %s is a marker for multiple holders: pass the value of a single holder", excerpt.Quote(value))
 	case protocol.IsReader(value) && !claim.LooksLikeReaderValue(value):
 		// An extension would turn another library's exclusive lock into a shared one.
 		return fmt.Errorf("the 12th byte of the value is %q, which redlock uses to mark shared locks: "+

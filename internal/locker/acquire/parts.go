@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorumlock/redlock/internal/excerpt"
 	"github.com/quorumlock/redlock/internal/limits"
 	"github.com/quorumlock/redlock/internal/locker/broadcast"
 	"github.com/quorumlock/redlock/internal/locker/errs"
@@ -62,7 +63,7 @@ func partsByLocker(acquirers []*Acquirer, names []string, options settings.Lock)
 	partOf := make(map[*Acquirer]*setPart)
 	for position, a := range acquirers {
 		if a == nil {
-			faults = append(faults, fmt.Errorf("the Locker for lock %s is nil", errs.Quote(names[position])))
+			faults = append(faults, fmt.Errorf("the Locker for lock %s is nil", excerpt.Quote(names[position])))
 			continue
 		}
 		part := partOf[a]
@@ -116,7 +117,7 @@ func (p *setPart) resolveOptionsAndCheckNames() []error {
 			faults = append(faults, err)
 		}
 		if err == nil && occurrences[name] == 2 {
-			faults = append(faults, fmt.Errorf("duplicate lock name %s", errs.Quote(name)))
+			faults = append(faults, fmt.Errorf("duplicate lock name %s", excerpt.Quote(name)))
 		}
 	}
 	return faults
@@ -139,7 +140,7 @@ func findLocksInTwoParts(parts []*setPart) []error {
 				if other.group != group && majoritiesOverlap(other.group, group) {
 					faults = append(faults, fmt.Errorf(
 						"%s and %s refer to the same lock because their Lockers use the same nodes",
-						errs.Quote(other.name), errs.Quote(name)))
+						excerpt.Quote(other.name), excerpt.Quote(name)))
 					break
 				}
 			}

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/quorumlock/redlock/internal/excerpt"
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/limits"
 	"github.com/quorumlock/redlock/internal/locker/broadcast"
@@ -144,7 +145,7 @@ func (s *Semaphore) resolveOptions(options *settings.Lock) error {
 		faults = append(faults, fmt.Errorf(
 			"invalid semaphore name %s: its keys would have no hash tag: the name, "+
 				"namespace and key prefix must not contain {}, and the name must not begin with }",
-			errs.Quote(s.name)))
+			excerpt.Quote(s.name)))
 	}
 	return errs.Config(faults)
 }

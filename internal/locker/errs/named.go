@@ -62,8 +62,5 @@ func (e *namedError) Error() string {
 }
 
 func (e *namedError) quoteNames() string {
-	return excerpt.List(append([]string{e.name}, e.moreNames...), maxQuotedNames, Quote)
+	return excerpt.List(append([]string{e.name}, e.moreNames...), maxQuotedNames, excerpt.Quote)
 }
-
-// Quote quotes a name for an error message. If the name is truncated, "..." follows the closing quote.
-func Quote(name string) string { return excerpt.Quote(name) }

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/excerpt"
 	"github.com/quorumlock/redlock/internal/keyspace"
-	"github.com/quorumlock/redlock/internal/locker/errs"
 )
 
 // Group says which of several fleets a Locker has, if the names are spread over them (R17).
@@ -38,7 +38,7 @@ func (s *Locker) checkGroupOf(name string) error {
 	if group := s.Keys.GroupOf(name, s.Group.Count); group != s.Group.Index {
 		return fmt.Errorf(
 			"lock %s belongs to group %d, but this Locker serves group %d: use Groups.For to select the Locker",
-			errs.Quote(name), group, s.Group.Index)
+			excerpt.Quote(name), group, s.Group.Index)
 	}
 	return nil
 }

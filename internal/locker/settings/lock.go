@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/excerpt"
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/limits"
 	"github.com/quorumlock/redlock/internal/locker/errs"
@@ -169,7 +170,7 @@ func (s *Locker) checkName(name string, maxBytes int) error {
 	}
 	switch {
 	case s.Keys.IsReserved(name):
-		return fmt.Errorf("lock name %s is reserved for internal use", errs.Quote(name))
+		return fmt.Errorf("lock name %s is reserved for internal use", excerpt.Quote(name))
 	case name == "":
 		return errors.New("lock name is empty")
 	}

@@ -14,9 +14,9 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/excerpt"
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/limits"
-	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/internal/locker/event"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/quorum"
@@ -253,7 +253,7 @@ func checkNodeName(name string, isTaken map[string]bool) error {
 	case name == "":
 		return errors.New("name is empty")
 	case isTaken[name]:
-		return fmt.Errorf("duplicate node name %s", errs.Quote(name))
+		return fmt.Errorf("duplicate node name %s", excerpt.Quote(name))
 	}
 	return nil
 }

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/quorumlock/redlock/internal/locker/errs"
+	"github.com/quorumlock/redlock/internal/excerpt"
 	"github.com/quorumlock/redlock/internal/redis/address"
 )
 
@@ -107,7 +107,7 @@ func spellings(text string) []string {
 	inJSON := PrintableJSON(strings.TrimSpace(encoded.String()))
 	forms := []string{text, Printable(text), withoutQuotes(strconv.Quote(text)), withoutQuotes(inJSON)}
 	// An error shows only the start of a long lock name, and the password may be in that part.
-	if quoted, isTruncated := strings.CutSuffix(errs.Quote(text), "..."); isTruncated {
+	if quoted, isTruncated := strings.CutSuffix(excerpt.Quote(text), "..."); isTruncated {
 		forms = append(forms, withoutQuotes(quoted))
 	}
 	return forms

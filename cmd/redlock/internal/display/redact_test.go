@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/quorumlock/redlock/internal/excerpt"
 	"github.com/quorumlock/redlock/internal/keyspace"
-	"github.com/quorumlock/redlock/internal/locker/errs"
 )
 
 // A password is hidden however it is quoted, and wherever a page would cut or wrap it.
@@ -45,7 +45,7 @@ func TestRedactRejectedHidesAddressJoinedToFlag(t *testing.T) {
 func TestRedactingTruncatedLockName(t *testing.T) {
 	url := "redis://u:secret@" + strings.Repeat("h", 200)
 	var out strings.Builder
-	fmt.Fprint(Redacting(&out, []string{"--name=" + url}), errs.Quote(url))
+	fmt.Fprint(Redacting(&out, []string{"--name=" + url}), excerpt.Quote(url))
 	if want := `"[hidden]"...`; out.String() != want {
 		t.Errorf("got %q, want %q", out.String(), want)
 	}

@@ -7,8 +7,8 @@ import (
 	"log/slog"
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/chans"
+	"github.com/quorumlock/redlock/internal/excerpt"
 	"github.com/quorumlock/redlock/internal/locker/claim"
-	"github.com/quorumlock/redlock/internal/locker/errs"
 )
 
 // This file tells the user about a data key: a key without an expiry that this library did not write. It blocks the
@@ -47,7 +47,7 @@ func (m *progressMonitor) onDataKey(name string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.waitReason = claim.ErrDataKey
-	chans.TrySend(m.dataKeyNotices, fmt.Sprintf("waiting for %s: %v", errs.Quote(name), claim.ErrDataKey))
+	chans.TrySend(m.dataKeyNotices, fmt.Sprintf("waiting for %s: %v", excerpt.Quote(name), claim.ErrDataKey))
 }
 
 // startExplainingDataKeys starts a goroutine that tells the user about data keys. No message is sent after stop has

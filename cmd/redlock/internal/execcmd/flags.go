@@ -12,6 +12,7 @@ import (
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
+	"github.com/quorumlock/redlock/internal/excerpt"
 	"github.com/quorumlock/redlock/internal/limits"
 	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/internal/locker/settings"
@@ -79,7 +80,7 @@ func (c *Command) Validate() error {
 	mistakes.AddIf(len(c.Command) == 0, "missing command: specify it after --")
 	for _, name := range c.Names {
 		mistakes.AddIf(name == "" || strings.ContainsAny(name, "\x00\n"),
-			"--name %s: must be a single, non-empty line", errs.Quote(name))
+			"--name %s: must be a single, non-empty line", excerpt.Quote(name))
 	}
 	mistakes.AddIf(c.Permits != nil && len(c.Names) > 1, "--permits requires exactly one --name")
 	mistakes.AddIf(c.MinHold < 0, "--min-hold %s: must not be negative", c.MinHold)
