@@ -28,8 +28,8 @@ type State struct {
 	// [Meta] option. Both are empty if the lock is free or shared. If it is shared by readers in a different namespace,
 	// Value is the shared lock marker described in [NodeState].
 	//
-	// If this library did not write the key, Meta is empty and Value is the key's content. That may be application
-	// data, so log Meta rather than Value.
+	// After Unlock, a [MinHold] appends ", ended" to a Meta that is not empty. If this library did not write the key, Meta
+	// is empty and Value is the key's content. That may be application data, so log Meta rather than Value.
 	Value, Meta string
 	// Readers contains the value of each reader that holds the lock on a majority of the nodes. If there are any
 	// readers, Held is true. Each node reports at most 100 readers, so a list of 100 or more may be incomplete. A node

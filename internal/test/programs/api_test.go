@@ -17,13 +17,16 @@ import (
 // publicDirs omits valkey, which is generated from rueidis.
 var publicDirs = []string{
 	"redlock", "multilock", "leader", "fence", "groups", "node", "quorum", "gocron", "otel", "prometheus", "rueidis",
-	"redlocktest",
+	"redlocktest", "schedule",
 }
 
 // exemptFunctions lists the functions that take a string or a slice, but need no entry in retentionCases.
 var exemptFunctions = []string{
 	// These have no state. As with strings.Cut, a result may be a part of an argument.
 	"node.ParseCommand", "node.ParseEpoch", "node.ParseReply", "node.Recognise",
+
+	// This returns only after the goroutines that use its arguments.
+	"schedule.Run",
 
 	// These only run commands on a client, and wait for their results.
 	"leader.FencePgx", "leader.FenceRedis", "leader.FenceSQL", "redlocktest.SlotMove.MoveKeys",

@@ -14,6 +14,7 @@ var mayImport = map[string]string{
 	"multilock":   "redlock internal",
 	"groups":      "redlock multilock internal",
 	"leader":      "redlock internal go-redis",
+	"schedule":    "redlock",
 	"fence":       "redlock multilock leader internal",
 	"gocron":      "redlock node",
 	"otel":        "redlock",
@@ -27,14 +28,14 @@ var mayImport = map[string]string{
 	"cmd":         "chaos redlock multilock groups node quorum redlocktest internal go-redis",
 	"bench":       "chaos redlock multilock groups node redlocktest internal go-redis",
 	"judge":       "",
-	"examples":    "redlock multilock leader fence gocron prometheus redlocktest go-redis",
+	"examples":    "redlock multilock leader schedule fence gocron prometheus redlocktest go-redis",
 }
 
 // layers lists the packages of the library from the top down. A package may import only packages of lower
 // layers, so none can refer back to the Locker. The architecture page describes each package.
 var layers = [][]string{
 	{"groups", "fence"},
-	{"multilock", "leader"},
+	{"multilock", "leader", "schedule"},
 	{"redlock"},
 	{"internal/locker/engine"},
 	{"internal/locker/acquire"},

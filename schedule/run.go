@@ -1,0 +1,149 @@
+package schedule
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/quorumlock/redlock/redlock"
+)
+
+// Job performs one run. It must return when ctx is cancelled, which happens on shutdown, after the timeout (see
+// [WithTimeout]), and if the lock is lost.
+type Job func(ctx context.Context, run Occurrence) error
+
+// Occurrence describes one run of a job.
+type Occurrence struct {
+	// Due is the time for which the run was scheduled, in UTC. It is the same on every host, even if the run starts late.
+	Due time.Time
+	// Lock is the job's lock, for use with package fence. It is released when the job returns.
+	Lock *redlock.Lock
+}
+
+const (
+	maxNameLength = 1024
+	// maxLookBack is the default quarantine, so a new host cannot get a lock from nodes that have lost the record.
+	maxLookBack = 10 * time.Second
+	// maxSleep limits how late a run starts after a clock step or a suspension of the machine, which timers ignore.
+	maxSleep = 10 * time.Second
+)
+
+var errAbsent = errors.New("this host was suspended, or its clock was set forward")
+
+// runner is the state of one call to Run.
+type runner struct {
+	locker   *redlock.Locker
+	name     string
+	schedule Schedule
+	job      Job
+	timeout  time.Duration
+	logger   *slog.Logger
+	now      func() time.Time
+	// minHold keeps out clients that do not read records. They use a hold of the same length to keep this host out.
+	minHold time.Duration
+
+	goroutines sync.WaitGroup
+	// isRunning is true from the start of a run until its job returns or is abandoned.
+	isRunning atomic.Bool
+	// overrunsAt is the first due time after the start of this host's latest run.
+	overrunsAt time.Time
+}
+
+// Run runs job on one host at each due time of the schedule, until ctx is cancelled. It then cancels a running job, and
+// returns nil once the job has returned. Close the Locker afterwards. Run also returns nil after the last run of a
+// schedule that ends.
+//
+// An error or panic in the job is logged, and does not stop Run. Neither does an outage. Run returns only these errors:
+//
+//   - [redlock.ErrConfig] if an argument is invalid. The name is a lock name of up to 1,024 bytes.
+//   - [redlock.ErrClosed] if the Locker is closed when a run is due.
+func Run(ctx context.Context, locker *redlock.Locker, name string, schedule Schedule, job Job, opts ...Option) error {
+	r := &runner{
+		locker: locker, name: name, schedule: schedule, job: job,
+		timeout: time.Hour, logger: slog.Default(), now: time.Now,
+	}
+	for _, option := range opts {
+		option(r)
+	}
+	started := r.now()
+	if err := r.checkArguments(started); err != nil {
+		return fmt.Errorf("%w: job %.100q: %w", redlock.ErrConfig, name, err)
+	}
+	if _, err := locker.Inspect(ctx, name); isFatal(err) {
+		return err
+	}
+	r.minHold = min(shortestInterval(schedule, started)/3, time.Minute)
+	defer r.goroutines.Wait()
+	return r.loop(ctx, started)
+}
+
+func (r *runner) checkArguments(now time.Time) error {
+	switch {
+	case r.locker == nil || r.schedule == nil || r.job == nil || r.logger == nil:
+		return errors.New("the Locker, schedule, job and logger must not be nil")
+	case len(r.name) > maxNameLength:
+		return fmt.Errorf("the name is longer than %d bytes", maxNameLength)
+	case r.timeout <= time.Millisecond:
+		return fmt.Errorf("the timeout %v must be greater than 1ms", r.timeout)
+	}
+	return checkSchedule(r.schedule, now)
+}
+
+// isFatal reports whether no later run can succeed. An outage also matches ErrConfig if one node is misconfigured.
+func isFatal(err error) bool {
+	isInvalid := errors.Is(err, redlock.ErrConfig) && !hasNodeError(err)
+	return isInvalid || errors.Is(err, redlock.ErrClosed)
+}
+
+func hasNodeError(err error) bool { return errors.As(err, new(*redlock.NodeError)) }
+
+// loop handles the due times in order, so that runs which a quarantine has delayed start one after another.
+func (r *runner) loop(ctx context.Context, started time.Time) error {
+	due := r.next(started.Add(-maxLookBack))
+	for !due.IsZero() && r.sleepUntil(ctx, due) {
+		c := r.newClaim(due)
+		c.mayBeTaken = !due.After(started)
+		handledUntil := due
+		switch overdue := r.now().Sub(c.record.end); {
+		case started.Sub(due) > r.minHold/2:
+			// A client without records may have run the job, and its MinHold could end before this host sees it.
+		case overdue > 0:
+			handledUntil = due.Add(overdue)
+			r.logger.Warn(mayBeSkipped, "job", r.name, "due", due, "until", handledUntil, "cause", errAbsent)
+		default:
+			if err := c.resolve(ctx); err != nil {
+				return err
+			}
+		}
+		due = r.next(handledUntil)
+	}
+	return nil
+}
+
+// next returns the first due time after t, or the zero time if the schedule has ended.
+func (r *runner) next(t time.Time) time.Time {
+	due := r.schedule.Next(t.UTC())
+	if !due.After(t) {
+		return time.Time{}
+	}
+	return due.UTC()
+}
+
+// sleepUntil waits until the wall clock shows t. It returns false if ctx is cancelled.
+func (r *runner) sleepUntil(ctx context.Context, t time.Time) bool {
+	for ctx.Err() == nil {
+		remaining := t.Sub(r.now())
+		if remaining <= 0 {
+			return true
+		}
+		select {
+		case <-time.After(min(remaining, maxSleep)):
+		case <-ctx.Done():
+		}
+	}
+	return false
+}
