@@ -5,19 +5,20 @@ package schedulers
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"log"
-	"sync"
 	"time"
 
 	"github.com/go-co-op/gocron/v2"
 	"github.com/google/uuid"
 	"github.com/hibiken/asynq"
-	"github.com/robfig/cron/v3"
 
+	"github.com/quorumlock/redlock/fence"
 	redlockgocron "github.com/quorumlock/redlock/gocron"
 	"github.com/quorumlock/redlock/leader"
 	"github.com/quorumlock/redlock/redlock"
+	"github.com/quorumlock/redlock/schedule"
 )
 
 // Lead runs work on one host at a time, until ctx is cancelled. The work must run until its context is cancelled, and
@@ -39,64 +40,18 @@ func Lead(ctx context.Context, locker *redlock.Locker, host string, work func(co
 	})
 }
 
-// Job is the work of a scheduled job.
-type Job = func(context.Context) error
-
-// RunEvery runs job on one host at each multiple of interval, until ctx is cancelled.
-func RunEvery(ctx context.Context, locker *redlock.Locker, name string, interval time.Duration, job Job) {
-	var runs sync.WaitGroup
-	defer runs.Wait()
-	for {
-		due := time.Now().Truncate(interval).Add(interval)
-		select {
-		case <-time.After(time.Until(due)):
-		case <-ctx.Done():
-			return
-		}
-		runs.Go(func() { // A run that hangs must not stop this loop.
-			if err := RunOnce(ctx, locker, name, interval, job); err != nil {
-				log.Printf("%s: %v", name, err)
-			}
+// PayInterest pays interest once an hour, on one of the hosts that call it.
+func PayInterest(
+	ctx context.Context, locker *redlock.Locker, fences *fence.Table, payInterestFor func(time.Time) func(*sql.Tx) error,
+) error {
+	return schedule.Run(ctx, locker, "interest", schedule.Every(time.Hour),
+		func(ctx context.Context, run schedule.Occurrence) error {
+			return fences.Tx(ctx, run.Lock, payInterestFor(run.Due))
 		})
-	}
-}
-
-// RunOnce runs job unless another host has started this run, or is still busy with the previous one.
-func RunOnce(ctx context.Context, locker *redlock.Locker, name string, interval time.Duration, job Job) error {
-	started := false
-	run := func(ctx context.Context, _ *redlock.Lock) error {
-		started = true
-		return job(ctx)
-	}
-	err := locker.TryDo(ctx, name, run,
-		redlock.MinHold(min(interval/3, time.Minute)), // Half of the MinHold is the limit for clock skew and for outages.
-		redlock.WaitForNodes(interval/2),              // A quarantine that ends within this time only delays the run.
-		redlock.MaxHold(time.Hour),                    // A run that hangs loses the lock. This must exceed your longest run.
-	)
-	if !started && errors.Is(err, redlock.ErrHeld) {
-		return nil
-	}
-	return err
-}
-
-// Once runs report on only one of the hosts that call it within a 30-second window.
-func Once(ctx context.Context, locker *redlock.Locker, report func(context.Context)) error {
-	return RunOnce(ctx, locker, "report", 90*time.Second, func(ctx context.Context) error {
-		report(ctx)
-		return nil
-	})
 }
 
 // Gocron runs each go-co-op/gocron job on the first host to acquire the job's lock.
-func Gocron(ctx context.Context, locker *redlock.Locker, report func(context.Context)) error {
-	return runGocron(ctx, locker, func(ctx context.Context) error {
-		report(ctx)
-		return nil
-	})
-}
-
-// runGocron is Gocron for a job that can fail.
-func runGocron(ctx context.Context, locker *redlock.Locker, report Job) error {
+func Gocron(ctx context.Context, locker *redlock.Locker, report func(context.Context) error) error {
 	jobLocker, err := redlockgocron.NewLocker(locker, 5*time.Second) // Clocks may differ by up to half of this window.
 	if err != nil {
 		return err
@@ -157,41 +112,6 @@ func (e loggingElector) IsLeader(ctx context.Context) error {
 		log.Printf("job skipped: %v", err)
 	}
 	return err
-}
-
-// CronWithLocks runs each robfig/cron job on the first host to acquire the job's lock.
-func CronWithLocks(ctx context.Context, locker *redlock.Locker, report Job) error {
-	c := cron.New(cron.WithLocation(time.UTC))
-	_, err := c.AddFunc("* * * * *", func() {
-		if err := RunOnce(ctx, locker, "report", time.Minute, report); err != nil {
-			log.Print("report: ", err)
-		}
-	})
-	if err != nil {
-		return err
-	}
-	c.Start()
-	<-ctx.Done()
-	<-c.Stop().Done() // This waits for running jobs. Close the Locker afterwards.
-	return nil
-}
-
-// Cron runs robfig/cron jobs on the elected leader. No job starts while a leader that is shutting down waits for its
-// running jobs, so prefer [CronWithLocks].
-func Cron(ctx context.Context, locker *redlock.Locker, host string, report func(context.Context)) error {
-	everyMinute, err := cron.ParseStandard("* * * * *")
-	if err != nil {
-		return err
-	}
-	return leader.New(locker, "leader/cron", host).RunGracefully(ctx, leader.Callbacks{
-		OnStartedLeading: func(ctx context.Context, _ *leader.Term) {
-			c := cron.New()
-			c.Schedule(everyMinute, cron.FuncJob(func() { report(ctx) }))
-			c.Start()
-			<-ctx.Done()
-			<-c.Stop().Done() // Keep leadership until all running jobs finish.
-		},
-	})
 }
 
 // Asynq enqueues periodic asynq tasks from the elected leader.

@@ -6,7 +6,6 @@ import (
 	"log"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -20,20 +19,14 @@ import (
 var errJob = fmt.Errorf("the job could not lock the orders: %w", redlock.ErrHeld)
 
 // recipes has the recipes that run a job every minute.
-var recipes = map[string]func(context.Context, host, Job) error{
-	"RunEvery": func(ctx context.Context, h host, job Job) error {
-		RunEvery(ctx, h.locker, "report", time.Minute, job)
-		return nil
-	},
-	"CronWithLocks": func(ctx context.Context, h host, job Job) error { return CronWithLocks(ctx, h.locker, job) },
-	"Gocron":        func(ctx context.Context, h host, job Job) error { return runGocron(ctx, h.locker, job) },
-	"Elected":       func(ctx context.Context, h host, job Job) error { return Elected(ctx, h.locker, logErrors(job)) },
-	"Cron":          func(ctx context.Context, h host, job Job) error { return Cron(ctx, h.locker, h.name, logErrors(job)) },
+var recipes = map[string]func(context.Context, host, job) error{
+	"Gocron":  func(ctx context.Context, h host, job job) error { return Gocron(ctx, h.locker, job) },
+	"Elected": func(ctx context.Context, h host, job job) error { return Elected(ctx, h.locker, logErrors(job)) },
 }
 
-var recipesWithJobLocks = []string{"RunEvery", "CronWithLocks", "Gocron"}
+type job = func(context.Context) error
 
-func logErrors(job Job) func(context.Context) {
+func logErrors(job job) func(context.Context) {
 	return func(ctx context.Context) {
 		if err := job(ctx); err != nil {
 			log.Print(err)
@@ -99,91 +92,34 @@ func TestAsynqEnqueuesOnceAMinuteDespiteADeployment(t *testing.T) {
 	})
 }
 
-func TestJobThatHangsRunsAgainAfterAnHour(t *testing.T) {
-	for _, recipe := range []string{"RunEvery", "Gocron"} {
-		t.Run(recipe, func(t *testing.T) {
-			simulate(t, 1, func(d *deployment) {
-				const end = 63*time.Minute + time.Second
-				requireRuns := d.schedule(recipe, func(minute int) error {
-					if minute == 1 {
-						d.sleepUntil(end)
-					}
-					return nil
-				})
-				d.startThreeHosts()
-				d.sleepUntil(end)
-				requireRuns(1, 62, 63)
-			})
-		})
-	}
-}
-
-func TestRunEveryRecoversFromAHangOnItsOnlyHost(t *testing.T) {
+func TestGocronJobThatHangsRunsAgainAfterAnHour(t *testing.T) {
 	simulate(t, 1, func(d *deployment) {
-		const end = 62*time.Minute + time.Second
-		requireRuns := d.schedule("RunEvery", func(minute int) error {
+		const end = 63*time.Minute + time.Second
+		requireRuns := d.schedule("Gocron", func(minute int) error {
 			if minute == 1 {
-				d.sleepUntil(end + time.Second)
+				d.sleepUntil(end)
 			}
 			return nil
 		})
-		d.startHost()
-		d.sleepUntil(end)
-		requireRuns(1, 62)
-	})
-}
-
-func TestDailyJobCanBeRepeatedByHand(t *testing.T) {
-	simulate(t, 1, func(d *deployment) {
-		locker := d.fleet.Locker(d)
-		fail := func(context.Context) error { return errJob }
-		for _, start := range []time.Duration{0, 5 * time.Minute} {
-			d.sleepUntil(start)
-			require.ErrorIs(d, RunOnce(d.Context(), locker, "report", 24*time.Hour, fail), errJob)
-		}
-	})
-}
-
-// The upgrade guide recommends this intermediate step.
-func TestJobRunsOnceWhileItMovesFromALeaderToItsOwnLock(t *testing.T) {
-	simulate(t, 3, func(d *deployment) {
-		var runs atomic.Int32
-		count := func(context.Context) error {
-			runs.Add(1)
-			return nil
-		}
-		d.recipe = func(ctx context.Context, h host) error {
-			if isUpgraded := d.elapsed() > 3*time.Minute; isUpgraded {
-				return CronWithLocks(ctx, h.locker, count)
-			}
-			return Cron(ctx, h.locker, h.name, logErrors(func(ctx context.Context) error {
-				return RunOnce(ctx, h.locker, "report", time.Minute, count)
-			}))
-		}
 		d.startThreeHosts()
-		d.sleepUntil(3*time.Minute + time.Second)
-		d.deploy()
-		require.Equal(d, "runs", runs.Load(), 6)
+		d.sleepUntil(end)
+		requireRuns(1, 62, 63)
 	})
 }
 
-func TestRestartOfTheOnlyServerDelaysARun(t *testing.T) {
-	for _, recipe := range recipesWithJobLocks {
-		t.Run(recipe, func(t *testing.T) {
-			simulate(t, 1, func(d *deployment) {
-				requireRuns := d.schedule(recipe, succeed)
-				d.startThreeHosts()
-				d.sleepUntil(2*time.Minute - time.Second)
-				require.NoError(d, d.fleet.Node(0).RestartEmpty())
-				d.sleepUntil(3*time.Minute + time.Second)
-				requireRuns(1, 2, 3)
-			})
-		})
-	}
+func TestRestartOfTheOnlyServerDelaysAGocronRun(t *testing.T) {
+	simulate(t, 1, func(d *deployment) {
+		requireRuns := d.schedule("Gocron", succeed)
+		d.startThreeHosts()
+		d.sleepUntil(2*time.Minute - time.Second)
+		require.NoError(d, d.fleet.Node(0).RestartEmpty())
+		d.sleepUntil(3*time.Minute + time.Second)
+		requireRuns(1, 2, 3)
+	})
 }
 
 func TestRunWithoutAQuorumIsLogged(t *testing.T) {
-	for _, recipe := range append([]string{"Elected"}, recipesWithJobLocks...) {
+	for recipe := range recipes {
 		t.Run(recipe, func(t *testing.T) {
 			simulate(t, 1, func(d *deployment) {
 				requireRuns := d.schedule(recipe, succeed)
@@ -198,45 +134,20 @@ func TestRunWithoutAQuorumIsLogged(t *testing.T) {
 	}
 }
 
-func TestLaggingHostDoesNotRepeatARun(t *testing.T) {
-	simulate(t, 1, func(d *deployment) {
-		runs := 0
-		for _, lag := range []time.Duration{0, 15 * time.Second, 29 * time.Second} {
-			d.sleepUntil(lag)
-			require.NoError(d, Once(d.Context(), d.fleet.Locker(d), func(context.Context) { runs++ }))
-		}
-		require.Equal(d, "runs", runs, 1)
-	})
-}
-
 // A host that shuts down during a job must keep its lock until the job returns.
 func TestShutdownKeepsLockUntilJobReturns(t *testing.T) {
-	cron := func(ctx context.Context, locker *redlock.Locker, report func(context.Context)) error {
-		return Cron(ctx, locker, "host", report)
-	}
-	cronWithLocks := func(ctx context.Context, locker *redlock.Locker, report func(context.Context)) error {
-		return CronWithLocks(ctx, locker, func(ctx context.Context) error {
+	gocron := func(ctx context.Context, locker *redlock.Locker, report func(context.Context)) error {
+		return Gocron(ctx, locker, func(ctx context.Context) error {
 			report(ctx)
 			return nil
 		})
-	}
-	runEvery := func(ctx context.Context, locker *redlock.Locker, report func(context.Context)) error {
-		RunEvery(ctx, locker, "report", time.Minute, func(ctx context.Context) error {
-			report(ctx)
-			return nil
-		})
-		return nil
 	}
 	for _, test := range []struct {
 		name, lockName string
 		recipe         func(context.Context, *redlock.Locker, func(context.Context)) error
 	}{
-		{"Once", "report", Once},
-		{"RunEvery", "report", runEvery},
-		{"Gocron", "report", Gocron},
+		{"Gocron", "report", gocron},
 		{"Elected", "scheduler", Elected},
-		{"Cron", "leader/cron", cron},
-		{"CronWithLocks", "report", cronWithLocks},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
