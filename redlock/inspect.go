@@ -28,7 +28,7 @@ type State struct {
 	// [Meta] option. Both are empty if the lock is free or shared. If it is shared by readers in a different namespace,
 	// Value is the shared lock marker described in [NodeState].
 	//
-	// After Unlock, a [MinHold] appends ", ended" to a Meta that is not empty. If this library did not write the key, Meta
+	// While a [MinHold] keeps a released lock, its Meta ends with "ended". If this library did not write the key, Meta
 	// is empty and Value is the key's content. That may be application data, so log Meta rather than Value.
 	Value, Meta string
 	// Readers contains the value of each reader that holds the lock on a majority of the nodes. If there are any

@@ -14,36 +14,38 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 )
 
 // metaPrefix distinguishes this package's runs from other clients of the job's lock.
 const metaPrefix = "scheduled run due "
 
-const (
-	skipped      = "scheduled run skipped"
-	mayBeSkipped = "scheduled run may have been skipped"
-)
+const mayBeSkipped = "scheduled run may have been skipped"
 
 var (
-	errBusy = errors.New("the previous run is still busy")
-	errLate = errors.New("this host did not get to the run within its start window")
+	errBusy     = errors.New("the previous run is still busy")
+	errShutdown = errors.New("this host shut down while it was waiting to start the run")
+	errLate     = errors.New("this host did not get to the run within its start window")
 )
 
 // claim is one host's effort to start the run for one due time.
 type claim struct {
 	*runner
-	record         record
+	record         *record
 	due, windowEnd time.Time
-	// mayBeTaken is true if another host has had the chance to start the run. After an outage, a missing record then
-	// proves nothing, because the nodes may have lost it.
+	// interval is the time until the next due time.
+	interval time.Duration
+	// mayBeTaken is true if another host has had the chance to start the run. A missing record then proves nothing after
+	// a quarantine, because the nodes may have lost it.
 	mayBeTaken bool
 }
 
 func (r *runner) newClaim(due time.Time) *claim {
-	interval := r.next(due).Sub(due).Abs() // The last run of a schedule gets the longest possible interval.
-	windowEnd := due.Add(min(max(interval/2, time.Minute), time.Hour))
-	return &claim{runner: r, record: newRecord(r, due, windowEnd), due: due, windowEnd: windowEnd}
+	c := &claim{runner: r, due: due, interval: intervalAfter(r.schedule, due)}
+	c.windowEnd = due.Add(min(max(c.interval/2, time.Minute), time.Hour))
+	c.record = c.newRecord("due")
+	return c
 }
 
 // resolve returns when the run has been started, left to another host or logged. It returns only fatal errors.
@@ -54,31 +56,34 @@ func (c *claim) resolve(ctx context.Context) error {
 		if cause == nil || isFatal(cause) {
 			return cause
 		}
-		if c.mayBeTaken && errors.Is(cause, redlock.ErrNoQuorum) {
+		if c.mayBeTaken && errors.Is(cause, redlock.ErrNoQuorum) && errors.Is(cause, node.ErrQuarantine) {
 			break
 		}
-		// The pause keeps the nodes free for the hosts that are starting their jobs. It ends within another client's hold.
+		// Waiting before the next request leaves the nodes to the hosts that are starting their jobs. The pause must be
+		// well below minHold, or this host could miss a run by a client that writes no records.
 		pause := min(c.minHold/3, time.Second)
 		pause += rand.N(pause/4 + 1)
 		if !c.sleepUntil(ctx, c.now().Add(pause)) {
-			cause = errors.Join(errors.New("this host is shutting down"), cause)
+			cause = errShutdown
 			break
 		}
-		if c.record.isWrittenByAnother(ctx) {
+		if isTaken := c.record.read(ctx); isTaken {
 			return nil
 		}
 		if errors.Is(cause, redlock.ErrHeld) && c.isHeldByOtherClient(ctx) {
-			c.logOnOneHost(ctx, slog.LevelInfo, "scheduled run left to another client", cause)
+			if c.record.isFirstToWrite(ctx) {
+				c.log(slog.LevelInfo, "scheduled run left to another client", cause)
+			}
 			return nil
 		}
 	}
-	c.giveUp(ctx, cause)
+	c.giveUp(context.WithoutCancel(ctx), cause)
 	return nil
 }
 
 func (c *claim) isLate() bool { return c.now().After(c.windowEnd) }
 
-// attempt returns nil if the run is decided, and otherwise the reason to try again.
+// attempt returns the reason to try again, or nil if some host has started or skipped the run.
 func (c *claim) attempt(ctx context.Context) error {
 	if c.isRunning.Load() {
 		// Only the running host skips a run. To the others, a busy host looks the same as one that has just crashed.
@@ -106,7 +111,7 @@ func (c *claim) attempt(ctx context.Context) error {
 
 // reserve records the due time. It returns false without an error if another host has recorded it.
 func (c *claim) reserve(ctx context.Context, lock *redlock.Lock) (mayStart bool, err error) {
-	if c.record.isWrittenByAnother(ctx) {
+	if isTaken := c.record.read(ctx); isTaken {
 		return false, nil
 	}
 	if err := c.record.write(ctx); err != nil {
@@ -121,12 +126,12 @@ func (c *claim) reserve(ctx context.Context, lock *redlock.Lock) (mayStart bool,
 
 func (c *claim) skipIfOverrun(ctx context.Context) error {
 	if c.now().Before(c.overrunsAt) {
-		return errBusy // The previous run was delayed beyond this due time, and gets until the next one.
+		return errBusy // The previous run has started late, so waiting for it lets the job catch up after a quarantine.
 	}
 	if err := c.record.write(ctx); err != nil {
 		return err
 	}
-	c.log(slog.LevelWarn, skipped, errBusy)
+	c.log(slog.LevelWarn, "scheduled run skipped", errBusy)
 	return nil
 }
 
@@ -141,21 +146,16 @@ func (c *claim) isHeldByOtherClient(ctx context.Context) bool {
 	return holder != "" && !isApplicationData && !strings.Contains(holder, metaPrefix)
 }
 
+// giveUp does not record the run, because a host whose clock is behind may still be able to start it.
 func (c *claim) giveUp(ctx context.Context, cause error) {
-	switch {
-	case c.record.isWrittenByAnother(context.WithoutCancel(ctx)):
-	case errors.Is(cause, redlock.ErrHeld) && ctx.Err() == nil && !c.record.isAttempted:
-		c.logOnOneHost(ctx, slog.LevelWarn, skipped, cause)
-	default: // The run is not recorded, because another host may still be able to start it.
-		c.log(slog.LevelWarn, mayBeSkipped, cause)
+	if isTaken := c.record.read(ctx); isTaken {
+		return
 	}
-}
-
-// logOnOneHost records a run that no host is to start, and logs the message unless another host was first.
-func (c *claim) logOnOneHost(ctx context.Context, level slog.Level, message string, cause error) {
-	if err := c.record.write(ctx); !errors.Is(err, redlock.ErrHeld) {
-		c.log(level, message, cause)
+	// Every host sees a lock that stays held, so they use a separate record to log that only once.
+	if errors.Is(cause, redlock.ErrHeld) && !c.newRecord("blocked").isFirstToWrite(ctx) {
+		return
 	}
+	c.log(slog.LevelWarn, mayBeSkipped, cause)
 }
 
 func (c *claim) log(level slog.Level, message string, cause error) {

@@ -62,6 +62,7 @@ type start struct {
 	at   time.Time
 	// endedAt is zero while the job runs.
 	endedAt time.Time
+	err     error
 }
 
 type message struct {
@@ -176,7 +177,7 @@ func (d *deployment) stopHosts() {
 }
 
 func (d *deployment) recordedJob(h *host) schedule.Job {
-	return func(ctx context.Context, run schedule.Occurrence) error {
+	return func(ctx context.Context, run schedule.Occurrence) (err error) {
 		if h.hasCrashed() {
 			return nil
 		}
@@ -191,6 +192,7 @@ func (d *deployment) recordedJob(h *host) schedule.Job {
 			d.mu.Lock()
 			defer d.mu.Unlock()
 			started.endedAt = time.Now()
+			started.err = err
 		}()
 		return d.job(ctx, run)
 	}
@@ -264,28 +266,4 @@ func (r *recorder) Handle(_ context.Context, record slog.Record) error {
 	defer r.deployment.mu.Unlock()
 	r.deployment.messages = append(r.deployment.messages, m)
 	return nil
-}
-
-// runRecipe is the RunEvery loop that the guide of release b57d51e3 told users to paste, with the host's clock and the
-// deployment's schedule. interval is the shortest time between two runs.
-func (d *deployment) runRecipe(interval time.Duration) program {
-	return func(ctx context.Context, h *host, job schedule.Job) error {
-		var runs sync.WaitGroup
-		defer runs.Wait()
-		for due := d.schedule.Next(h.now()); !due.IsZero(); due = d.schedule.Next(h.now()) {
-			for h.now().Before(due) {
-				if takes(min(due.Sub(h.now()), 10*time.Second))(ctx, schedule.Occurrence{}) != nil {
-					return nil
-				}
-			}
-			run := func(ctx context.Context, lock *redlock.Lock) error {
-				return job(ctx, schedule.Occurrence{Due: due, Lock: lock})
-			}
-			runs.Go(func() {
-				_ = h.locker.TryDo(ctx, jobName, run,
-					redlock.MinHold(min(interval/3, time.Minute)), redlock.WaitForNodes(interval/2), redlock.MaxHold(time.Hour))
-			})
-		}
-		return nil
-	}
 }

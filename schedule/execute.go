@@ -16,7 +16,7 @@ const abandonAfter = 10 * time.Second
 
 // start runs the job in the background, so that this host can report the runs that it blocks.
 func (c *claim) start(ctx context.Context, lock *redlock.Lock) {
-	c.overrunsAt = c.next(c.now())
+	c.overrunsAt = c.now().Add(c.interval / 2)
 	c.isRunning.Store(true)
 	c.goroutines.Go(func() {
 		err := c.execute(ctx, lock)
@@ -46,7 +46,7 @@ func (c *claim) execute(ctx context.Context, lock *redlock.Lock) error {
 	c.goroutines.Go(func() { c.call(work, lock, result) })
 	select {
 	case err := <-result:
-		if err != nil && context.Cause(work) == timedOut {
+		if context.Cause(work) == timedOut {
 			return errors.Join(timedOut, err)
 		}
 		return err

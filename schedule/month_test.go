@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -96,6 +95,8 @@ type month struct {
 	episodes []timetable
 	// running has the five current hosts. The first suffers no fault in an episode, so that one host is always up.
 	running []*host
+	// spared has that host for each due time.
+	spared map[time.Time]*host
 	// skippedTime is the difference between the true time and the bubble's clock.
 	skippedTime time.Duration
 	// aimedFault hits a host on its way to starting a run. Random times rarely fall into those milliseconds.
@@ -106,6 +107,7 @@ type month struct {
 
 func newMonth(d *deployment, seed uint64, run program) *month {
 	m := &month{deployment: d, random: rand.New(rand.NewPCG(seed, 0)), program: run, episodes: episodesOfMonth(d.T)}
+	m.spared = map[time.Time]*host{}
 	// The last due time lets hosts start after the last episode.
 	d.schedule = append(slices.Concat(m.episodes...), m.episodes[0][0].AddDate(1, 0, 0))
 	d.job = func(ctx context.Context, run schedule.Occurrence) error {
@@ -158,6 +160,9 @@ func (m *month) play(dueTimes timetable) {
 	m.replaceStoppedHosts()
 	time.Sleep(15 * time.Second)
 	m.random.Shuffle(len(m.running), func(i, j int) { m.running[i], m.running[j] = m.running[j], m.running[i] })
+	for _, due := range dueTimes {
+		m.spared[due] = m.running[0]
+	}
 
 	var faults sync.WaitGroup
 	m.aimFault(&faults)
@@ -231,57 +236,4 @@ func (m *month) replaceStoppedHosts() {
 		default:
 		}
 	}
-}
-
-var errRepeated = errors.New("the run was repeated")
-
-// check returns an error unless the run has started once, or is missing for a reason that the package allows.
-func (m *month) check(due time.Time) error {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	starts := slices.DeleteFunc(slices.Clone(m.starts), func(s *start) bool { return !s.Due.Equal(due) })
-	messages := slices.DeleteFunc(slices.Clone(m.messages), func(logged message) bool { return !logged.due.Equal(due) })
-	busySkips := slices.DeleteFunc(slices.Clone(messages), func(logged message) bool { return !m.isBusySkip(logged) })
-	writer, wasInterrupted := m.interrupted.Load(recordPrefix + due.UTC().Format(time.RFC3339))
-	isByWriter := func(logged message) bool { return logged.host == writer }
-	switch {
-	case len(starts) > 1:
-		return errRepeated
-	case len(starts)+len(busySkips) == 1:
-		return nil
-	case len(starts)+len(busySkips) > 1:
-		return errors.New("a skip was logged twice, or for a run that has started")
-	case wasInterrupted && (writer.(*host).hasCrashed() || slices.ContainsFunc(messages, isByWriter)):
-		return nil
-	}
-	return errors.New("the run did not start")
-}
-
-// isBusySkip reports whether a message reports a busy run, and its host did have a job running.
-func (m *month) isBusySkip(logged message) bool {
-	const recordingTime = 100 * time.Millisecond
-	wasRunning := func(s *start) bool {
-		return s.host == logged.host && s.at.Before(logged.at) && (s.endedAt.IsZero() || logged.at.Sub(s.endedAt) < recordingTime)
-	}
-	return logged.cause == "the previous run is still busy" && slices.ContainsFunc(m.starts, wasRunning)
-}
-
-// historyAround lists the starts and messages of an episode, with the times of the bubble's clock.
-func (m *month) historyAround(due time.Time) string {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	var lines []string
-	add := func(at time.Time, h *host, eventDue time.Time, text string) {
-		if eventDue.Sub(due).Abs() < time.Minute {
-			lines = append(lines, fmt.Sprintf("%s host %d, due %s: %s", at.Format(time.StampMilli), h.number, eventDue.Format(time.TimeOnly), text))
-		}
-	}
-	for _, s := range m.starts {
-		add(s.at, s.host, s.Due, fmt.Sprint("ran for ", s.endedAt.Sub(s.at)))
-	}
-	for _, logged := range m.messages {
-		add(logged.at, logged.host, logged.due, logged.text+": "+logged.cause)
-	}
-	slices.Sort(lines)
-	return strings.Join(lines, "\n")
 }

@@ -3,7 +3,9 @@ package schedule
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -14,7 +16,7 @@ const (
 	// clockAllowance is how long a record outlasts the start window, for hosts whose clocks are behind.
 	clockAllowance = 5 * time.Minute
 	// holdSuffix ends the Meta of a lock that has been released and is kept by its MinHold.
-	holdSuffix = ", ended"
+	holdSuffix = "ended"
 )
 
 // record is one host's view of the mark that a due time has been dealt with. On the nodes, the mark is a released lock
@@ -30,14 +32,22 @@ type record struct {
 	isAttempted, isConfirmed bool
 }
 
-func newRecord(r *runner, due, windowEnd time.Time) record {
-	return record{
-		locker: r.locker,
-		now:    r.now,
-		name:   r.name + "/due/" + due.Format(time.RFC3339Nano),
-		end:    windowEnd.Add(clockAllowance),
-		meta:   rand.Text(),
+func (c *claim) newRecord(kind string) *record {
+	firstChoice := c.name + "/" + kind + "/" + c.due.Format(time.RFC3339Nano)
+	name := firstChoice
+	// A Locker of package groups accepts only the names that hash to its group. Every host finds the same one.
+	for i := 1; errors.Is(checkName(c.locker, name), redlock.ErrConfig); i++ {
+		name = firstChoice + "/" + strconv.Itoa(i)
 	}
+	return &record{locker: c.locker, now: c.now, name: name, end: c.windowEnd.Add(clockAllowance), meta: rand.Text()}
+}
+
+// checkName returns ErrConfig if the Locker rejects a name. The cancelled context keeps it from contacting the nodes.
+func checkName(locker *redlock.Locker, name string) error {
+	ctx, cancel := context.WithCancel(context.Background())
+	cancel()
+	_, err := locker.Inspect(ctx, name)
+	return err
 }
 
 // write returns nil if a quorum stores this host's record, and ErrHeld if another host was first.
@@ -45,24 +55,32 @@ func (r *record) write(ctx context.Context) error {
 	if r.isConfirmed {
 		return nil
 	}
-	lock, err := r.locker.TryLock(ctx, r.name, redlock.Meta(r.meta))
+	// The hold counts from the acquisition. Computing it beforehand means that a suspension can only lengthen it.
+	hold := max(r.end.Sub(r.now()), 0)
+	lock, err := r.locker.TryLock(ctx, r.name, redlock.Meta(r.meta), redlock.MinHold(hold))
 	if err != nil {
 		return err
 	}
 	r.isAttempted = true
-	lock.SetMinHold(r.end.Sub(r.now()))
 	return lock.Unlock(context.WithoutCancel(ctx))
 }
 
-// isWrittenByAnother reads the record. It also confirms a write of this host that took effect despite an error.
-func (r *record) isWrittenByAnother(ctx context.Context) bool {
+// isFirstToWrite writes the record. It also returns true after a failure, so that a message is repeated rather than lost.
+func (r *record) isFirstToWrite(ctx context.Context) bool {
+	return !errors.Is(r.write(ctx), redlock.ErrHeld)
+}
+
+// read reports whether another host has written the record. If it finds this host's record instead, it sets isConfirmed,
+// because a write can take effect despite an error.
+func (r *record) read(ctx context.Context) (isTaken bool) {
 	state, _ := r.locker.Inspect(ctx, r.name) // The nodes that did respond may still show the record.
 	if !r.isAttempted {
 		// One node is enough. Either the other nodes have lost the record, or its writer is still trying.
 		return slices.ContainsFunc(state.Nodes, isHold)
 	}
-	r.isConfirmed = state.Meta == r.meta+holdSuffix
-	return !r.isConfirmed && strings.HasSuffix(state.Meta, holdSuffix)
+	isOnQuorum := strings.HasSuffix(state.Meta, holdSuffix)
+	r.isConfirmed = isOnQuorum && strings.HasPrefix(state.Meta, r.meta)
+	return isOnQuorum && !r.isConfirmed
 }
 
-func isHold(node redlock.NodeState) bool { return strings.HasSuffix(node.Value, holdSuffix) }
+func isHold(state redlock.NodeState) bool { return strings.HasSuffix(state.Value, holdSuffix) }

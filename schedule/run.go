@@ -25,8 +25,10 @@ type Occurrence struct {
 }
 
 const (
+	// maxNameLength ensures that the names of the records are valid too.
 	maxNameLength = 1024
-	// maxLookBack is the default quarantine, so a new host cannot get a lock from nodes that have lost the record.
+	// maxLookBack is how long before its start a host looks for a due time. It must not exceed the default quarantine, so
+	// that the host notices if the nodes have lost their data since that time.
 	maxLookBack = 10 * time.Second
 	// maxSleep limits how late a run starts after a clock step or a suspension of the machine, which timers ignore.
 	maxSleep = 10 * time.Second
@@ -49,7 +51,7 @@ type runner struct {
 	goroutines sync.WaitGroup
 	// isRunning is true from the start of a run until its job returns or is abandoned.
 	isRunning atomic.Bool
-	// overrunsAt is the first due time after the start of this host's latest run.
+	// overrunsAt is when this host's latest run has taken half of its interval. From then on, it causes runs to be skipped.
 	overrunsAt time.Time
 }
 
@@ -73,7 +75,7 @@ func Run(ctx context.Context, locker *redlock.Locker, name string, schedule Sche
 	if err := r.checkArguments(started); err != nil {
 		return fmt.Errorf("%w: job %.100q: %w", redlock.ErrConfig, name, err)
 	}
-	if _, err := locker.Inspect(ctx, name); isFatal(err) {
+	if err := checkName(locker, name); isFatal(err) {
 		return err
 	}
 	r.minHold = min(shortestInterval(schedule, started)/3, time.Minute)
@@ -103,34 +105,24 @@ func hasNodeError(err error) bool { return errors.As(err, new(*redlock.NodeError
 
 // loop handles the due times in order, so that runs which a quarantine has delayed start one after another.
 func (r *runner) loop(ctx context.Context, started time.Time) error {
-	due := r.next(started.Add(-maxLookBack))
+	// A client without records may have started an earlier run, and its hold could end before this host sees it.
+	lookBack := min(r.minHold/2, maxLookBack)
+	due := next(r.schedule, started.Add(-lookBack))
 	for !due.IsZero() && r.sleepUntil(ctx, due) {
 		c := r.newClaim(due)
 		c.mayBeTaken = !due.After(started)
-		handledUntil := due
-		switch overdue := r.now().Sub(c.record.end); {
-		case started.Sub(due) > r.minHold/2:
-			// A client without records may have run the job, and its MinHold could end before this host sees it.
-		case overdue > 0:
-			handledUntil = due.Add(overdue)
-			r.logger.Warn(mayBeSkipped, "job", r.name, "due", due, "until", handledUntil, "cause", errAbsent)
-		default:
-			if err := c.resolve(ctx); err != nil {
-				return err
-			}
+		if overdue := r.now().Sub(c.record.end); overdue > 0 {
+			until := due.Add(overdue) // The records have expired for all due times up to this one.
+			r.logger.Warn(mayBeSkipped, "job", r.name, "due", due, "until", until, "cause", errAbsent)
+			due = next(r.schedule, until)
+			continue
 		}
-		due = r.next(handledUntil)
+		if err := c.resolve(ctx); err != nil {
+			return err
+		}
+		due = next(r.schedule, due)
 	}
 	return nil
-}
-
-// next returns the first due time after t, or the zero time if the schedule has ended.
-func (r *runner) next(t time.Time) time.Time {
-	due := r.schedule.Next(t.UTC())
-	if !due.After(t) {
-		return time.Time{}
-	}
-	return due.UTC()
 }
 
 // sleepUntil waits until the wall clock shows t. It returns false if ctx is cancelled.

@@ -7,10 +7,12 @@ import (
 	"runtime"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/quorumlock/redlock/groups"
 	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
@@ -52,6 +54,51 @@ func TestEachRunStartsOnceOnFiftyHosts(t *testing.T) {
 		last := d.lastStart()
 		require.Equal(d, "lock", last.Lock.Name(), jobName)
 		require.Equal(d, "due time", last.Due, d.began.Add(2*time.Minute))
+	})
+}
+
+func TestIntervalBelowASecond(t *testing.T) {
+	simulate(t, 1, func(d *deployment) {
+		d.schedule = schedule.Every(250 * time.Millisecond)
+		d.startHosts(2)
+		d.sleepUntil(31100 * time.Millisecond)
+		d.requireRuns(250*time.Millisecond, 120, 121, 122, 123, 124)
+	})
+}
+
+func TestScheduleThatFailsToAdvanceOnceContinues(t *testing.T) {
+	simulate(t, 1, func(d *deployment) {
+		d.schedule = scheduleFunc(func(t time.Time) time.Time {
+			if t.Equal(d.began.Add(2 * time.Minute)) {
+				return t
+			}
+			return schedule.Every(2 * time.Minute).Next(t)
+		})
+		d.startHost()
+		d.sleepUntil(250 * time.Second)
+		d.requireRuns(time.Minute, 2, 4)
+	})
+}
+
+func TestLockerOfAGroup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		clients := redlocktest.New(t, 3, redlocktest.Piped()).Clients()
+		sharded, err := groups.New(3, func(i int, inGroup redlock.Option) (*redlock.Locker, error) {
+			return redlock.New(clients[i:i+1], inGroup)
+		})
+		require.NoError(t, err)
+		defer sharded.Close()
+		require.NoError(t, sharded.Bootstrap(t.Context()))
+		time.Sleep(500 * time.Millisecond)
+		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+		defer cancel()
+		var runs atomic.Int32
+		count := func(context.Context, schedule.Occurrence) error {
+			runs.Add(1)
+			return nil
+		}
+		require.NoError(t, schedule.Run(ctx, sharded.For(jobName), jobName, schedule.Every(time.Second), count))
+		require.Equal(t, "runs", runs.Load(), 20)
 	})
 }
 
@@ -106,7 +153,10 @@ func TestRunThatFindsThePreviousRunBusyIsSkippedAndLoggedOnce(t *testing.T) {
 func TestTimeoutCancelsTheJob(t *testing.T) {
 	simulate(t, 1, func(d *deployment) {
 		d.schedule = timetable{d.began.Add(time.Minute)}
-		d.job = takes(2 * time.Hour)
+		d.job = func(ctx context.Context, _ schedule.Occurrence) error {
+			<-ctx.Done()
+			return nil // The timeout is a failure even if the job does not say so.
+		}
 		<-d.startHost().done
 		run := d.lastStart()
 		require.Equal(d, "duration", run.endedAt.Sub(run.at), time.Hour)
@@ -210,7 +260,9 @@ func TestInvalidInputIsRejectedImmediately(t *testing.T) {
 		{"the interval -1h0m0s is shorter", func(a *arguments) { a.schedule = schedule.Every(-time.Hour) }},
 		{"the interval 60ns is shorter", func(a *arguments) { a.schedule = schedule.Every(60) }},
 		{"no due time in the future", func(a *arguments) { a.schedule = timetable{} }},
-		{"no due time in the future", func(a *arguments) { a.schedule = scheduleFunc(time.Time.UTC) }},
+		{"no due time in the future", func(a *arguments) {
+			a.schedule = scheduleFunc(func(time.Time) time.Time { return time.Unix(0, 0) })
+		}},
 		{"counts from the current time", func(a *arguments) {
 			a.schedule = scheduleFunc(func(t time.Time) time.Time { return t.Add(time.Hour) })
 		}},

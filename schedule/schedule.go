@@ -28,16 +28,38 @@ const minInterval = every(10 * time.Millisecond)
 
 func (e every) Next(t time.Time) time.Time { return t.Truncate(time.Duration(e)).Add(time.Duration(e)) }
 
+// next returns the first due time after t in UTC, or the zero time if the schedule has ended.
+func next(s Schedule, t time.Time) time.Time {
+	// During a daylight saving change in some zones, robfig/cron returns a time that is not after its argument.
+	for step := time.Duration(0); step <= 2*time.Hour; step += time.Minute {
+		if due := s.Next(t.Add(step).UTC()); due.IsZero() || due.After(t) {
+			return due.UTC()
+		}
+	}
+	return time.Time{}
+}
+
+const forever = time.Duration(math.MaxInt64)
+
+// intervalAfter returns the time from one due time to the next.
+func intervalAfter(s Schedule, due time.Time) time.Duration {
+	following := next(s, due)
+	if following.IsZero() {
+		return forever
+	}
+	return following.Sub(due)
+}
+
 // checkSchedule returns an error if the schedule never fires, or if hosts could disagree about its due times.
 func checkSchedule(s Schedule, now time.Time) error {
 	if interval, isEvery := s.(every); isEvery && interval < minInterval {
 		return fmt.Errorf("the interval %v is shorter than %v", time.Duration(interval), time.Duration(minInterval))
 	}
-	due := s.Next(now.UTC())
-	if !due.After(now) {
+	due := next(s, now)
+	if due.IsZero() {
 		return errors.New("the schedule has no due time in the future")
 	}
-	if !s.Next(due.UTC().Add(-time.Nanosecond)).Equal(due) {
+	if !next(s, due.Add(-time.Nanosecond)).Equal(due) {
 		return errors.New("the schedule counts from the current time, so every host would run the job: use schedule.Every")
 	}
 	for _, t := range sampleTimes(now) {
@@ -50,11 +72,10 @@ func checkSchedule(s Schedule, now time.Time) error {
 
 // shortestInterval estimates the shortest time between two runs.
 func shortestInterval(s Schedule, now time.Time) time.Duration {
-	shortest := time.Duration(math.MaxInt64)
+	shortest := forever
 	for _, t := range sampleTimes(now.Add(-time.Hour)) {
-		due := s.Next(t.UTC())
-		if interval := s.Next(due.UTC()).Sub(due); !due.IsZero() && interval > 0 {
-			shortest = min(shortest, interval)
+		if due := next(s, t); !due.IsZero() {
+			shortest = min(shortest, intervalAfter(s, due))
 		}
 	}
 	return shortest

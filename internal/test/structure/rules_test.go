@@ -14,7 +14,7 @@ var mayImport = map[string]string{
 	"multilock":   "redlock internal",
 	"groups":      "redlock multilock internal",
 	"leader":      "redlock internal go-redis",
-	"schedule":    "redlock",
+	"schedule":    "redlock node",
 	"fence":       "redlock multilock leader internal",
 	"gocron":      "redlock node",
 	"otel":        "redlock",

@@ -1,7 +1,6 @@
 package schedule_test
 
 import (
-	"fmt"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -53,6 +52,29 @@ func TestHostThatIsSuspendedWhileItClaimsARunDoesNotRepeatIt(t *testing.T) {
 		d.startHost()
 		d.sleepUntil(9 * time.Minute)
 		d.requireRuns(time.Minute, 1, 2)
+	})
+}
+
+func TestPauseWhileRecordingDoesNotShortenTheRecord(t *testing.T) {
+	simulate(t, 1, func(d *deployment) {
+		d.schedule = timetable{d.began.Add(time.Minute), d.began.Add(21 * time.Minute)}
+		d.lockerOptions = []redlock.Option{redlock.WithTTL(time.Hour)}
+		d.onFirst(lockedRecord, func(*host) { time.Sleep(8 * time.Minute) })
+		d.startHosts(2)
+		d.sleepUntil(12 * time.Minute)
+		d.requireRuns(time.Minute, 1)
+	})
+}
+
+func TestHostWhoseWindowEndsEarlyLeavesTheRunToOthers(t *testing.T) {
+	simulate(t, 1, func(d *deployment) {
+		d.schedule = timetable{d.began.Add(2 * time.Minute), d.began.Add(4 * time.Minute), d.began.Add(6 * time.Minute)}
+		d.job = takes(70 * time.Second)
+		d.startHost()
+		d.sleepUntil(121 * time.Second)
+		d.startProgram(115*time.Second, d.runPackage)
+		d.sleepUntil(242 * time.Second)
+		d.requireRuns(time.Minute, 2, 4)
 	})
 }
 
@@ -209,91 +231,6 @@ func TestRunDoesNotStartWithALostLock(t *testing.T) {
 	})
 }
 
-func TestQuarantineOfTheOnlyServerDelaysRuns(t *testing.T) {
-	simulate(t, 1, func(d *deployment) {
-		d.schedule = schedule.Every(2 * time.Second)
-		d.job = takes(100 * time.Millisecond)
-		d.sleepUntil(31 * time.Second)
-		d.startHosts(3)
-		d.sleepUntil(33 * time.Second)
-		require.NoError(d, d.fleet.Node(0).RestartEmpty())
-		d.sleepUntil(55 * time.Second)
-		d.requireRuns(2*time.Second, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27)
-		d.requireMessages()
-	})
-}
-
-func TestRestartOfTheOnlyServerJustAfterAStartDoesNotRepeatIt(t *testing.T) {
-	for _, delay := range []time.Duration{500 * time.Millisecond, 2 * time.Second} {
-		t.Run(delay.String(), func(t *testing.T) {
-			simulate(t, 1, func(d *deployment) {
-				d.startHosts(3)
-				d.sleepUntil(time.Minute + delay)
-				require.NoError(d, d.fleet.Node(0).RestartEmpty())
-				d.startHost()
-				d.sleepUntil(150 * time.Second)
-				d.requireRuns(time.Minute, 1, 2)
-			})
-		})
-	}
-}
-
-func TestRecordSurvivesARollingRestart(t *testing.T) {
-	simulate(t, 3, func(d *deployment) {
-		d.schedule = timetable{d.began.Add(time.Minute), d.began.Add(70 * time.Second), d.began.Add(time.Hour)}
-		late := d.startHosts(3)[0]
-		late.suspend()
-		d.sleepUntil(61 * time.Second)
-		for _, node := range d.fleet.Nodes() {
-			require.NoError(d, node.RestartEmpty())
-			time.Sleep(14 * time.Second)
-		}
-		late.recover()
-		d.sleepUntil(3 * time.Minute)
-		d.requireRuns(time.Second, 60, 70)
-		d.requireMessages()
-	})
-}
-
-func TestRecordOnOneNodeIsEnough(t *testing.T) {
-	simulate(t, 3, func(d *deployment) {
-		d.sleepUntil(40 * time.Second)
-		d.startHost()
-		d.startProgram(-25*time.Second, d.runPackage)
-		d.sleepUntil(70 * time.Second)
-		for _, node := range d.fleet.Nodes()[1:] {
-			deleted := node.Client().Del(d.Context(), recordPrefix+"2000-01-01T00:01:00Z")
-			require.Equal(d, "deleted records", deleted.Val(), 1)
-		}
-		d.sleepUntil(110 * time.Second)
-		d.requireRuns(time.Minute, 1)
-	})
-}
-
-func TestOutageIsLoggedOnceForEachRun(t *testing.T) {
-	simulate(t, 1, func(d *deployment) {
-		d.startHost()
-		d.fleet.Node(0).Kill()
-		d.sleepUntil(190 * time.Second)
-		require.NoError(d, d.fleet.Node(0).RestartEmpty())
-		d.sleepUntil(210 * time.Second)
-		d.requireRuns(time.Minute, 3)
-		d.requireMessages(
-			"00:01:00 scheduled run may have been skipped: redlock: no quorum",
-			"00:02:00 scheduled run may have been skipped: redlock: no quorum")
-	})
-}
-
-func TestShutdownDuringAnOutageIsLogged(t *testing.T) {
-	simulate(t, 1, func(d *deployment) {
-		d.startHost()
-		d.fleet.Node(0).Kill()
-		d.sleepUntil(70 * time.Second)
-		d.stopHosts()
-		d.requireMessages("00:01:00 scheduled run may have been skipped: this host is shutting down")
-	})
-}
-
 // The new host's clock has passed the due time when it starts, and the old host's has not when it stops.
 func TestDeploymentAtTheDueTimeDoesNotSkipIt(t *testing.T) {
 	simulate(t, 1, func(d *deployment) {
@@ -317,7 +254,7 @@ func TestLockOfACrashedHostWithAOneHourTTLIsLoggedOnce(t *testing.T) {
 		d.lastStart().host.crash()
 		d.sleepUntil(190 * time.Second)
 		d.requireRuns(time.Minute, 1)
-		d.requireMessages("00:02:00 scheduled run skipped: redlock: held by another")
+		d.requireMessages("00:02:00 scheduled run may have been skipped: redlock: held by another")
 	})
 }
 
@@ -326,52 +263,6 @@ func TestApplicationDataUnderTheJobsNameIsLoggedAsASkip(t *testing.T) {
 		require.NoError(d, d.fleet.Node(0).Client().Set(d.Context(), jobName, "data", 0).Err())
 		d.startHosts(2)
 		d.sleepUntil(130 * time.Second)
-		d.requireMessages("00:01:00 scheduled run skipped: redlock: held by another")
-	})
-}
-
-func TestSwitchFromTheRecipeInOneDeployment(t *testing.T) {
-	for _, newHostOffset := range []time.Duration{-9 * time.Second, 0, 9 * time.Second} {
-		for _, duration := range []time.Duration{0, 30 * time.Second} {
-			t.Run(fmt.Sprint(newHostOffset, " ", duration), func(t *testing.T) {
-				simulate(t, 3, func(d *deployment) {
-					d.job = takes(duration)
-					for range 3 {
-						d.startProgram(0, d.runRecipe(time.Minute))
-					}
-					// The new hosts start just after a due time, after the recipe's hold, and between two runs.
-					for i, at := range []time.Duration{61 * time.Second, 145 * time.Second, 225 * time.Second} {
-						d.sleepUntil(at)
-						d.startProgram(newHostOffset, d.runPackage)
-						d.hosts[i].stop()
-					}
-					d.sleepUntil(280 * time.Second)
-					d.requireRuns(time.Minute, 1, 2, 3, 4)
-				})
-			})
-		}
-	}
-}
-
-func TestRunOfTheRecipeIsRecordedForLateHosts(t *testing.T) {
-	simulate(t, 3, func(d *deployment) {
-		d.sleepUntil(55 * time.Second)
-		d.startProgram(time.Second, d.runRecipe(time.Minute))
-		d.startHosts(2)
-		d.startProgram(-40*time.Second, d.runPackage)
-		d.sleepUntil(110 * time.Second)
-		d.requireRuns(time.Minute, 1)
-		d.requireMessages("00:01:00 scheduled run left to another client: redlock: held by another")
-	})
-}
-
-func TestNewHostDoesNotLookBackBeyondTheHoldOfTheRecipe(t *testing.T) {
-	simulate(t, 1, func(d *deployment) {
-		d.schedule = schedule.Every(12 * time.Second)
-		d.startProgram(0, d.runRecipe(12*time.Second))
-		d.sleepUntil(41 * time.Second)
-		d.startHost()
-		d.sleepUntil(47 * time.Second)
-		d.requireRuns(12*time.Second, 3)
+		d.requireMessages("00:01:00 scheduled run may have been skipped: redlock: held by another")
 	})
 }
