@@ -93,7 +93,7 @@ func (c *claim) attempt(ctx context.Context) error {
 	lock, err := c.locker.TryLock(ctx, c.name, redlock.Meta(metaPrefix+c.due.Format(time.RFC3339)+" on "+hostname))
 	if err != nil {
 		// While nodes are failing, ErrHeld can also come from a competing request that gets no quorum either.
-		if errors.Is(err, redlock.ErrHeld) && !hasNodeError(err) && !c.record.isAttempted {
+		if errors.Is(err, redlock.ErrHeld) && !hasNodeError(err) {
 			c.mayBeTaken = true
 		}
 		return err

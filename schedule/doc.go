@@ -9,43 +9,45 @@
 // # Guarantees
 //
 // Each due time starts at most once, however late a host is. A host records the due time on the nodes before it starts
-// the job. A run that fails, or whose host crashes after recording it, is not repeated.
+// the job. A run is not repeated if it fails, is cancelled by a shutdown, or its host crashes after recording it.
 //
 // Runs of a job do not overlap, because each run holds the lock with the job's name. As with any lock, the job must stop
-// when its context is cancelled, and needs fencing tokens to protect its writes if its host is suspended.
+// when its context is cancelled (see [WithTimeout]), and needs fencing tokens if its host can be suspended.
 //
 // A run is skipped if the previous run is still busy. Otherwise it waits for a quorum and for the lock, for example
 // during a quarantine or after a host has crashed. This start window lasts for half the time until the next due time,
 // but at least one minute and at most one hour.
 //
-// Run does not catch up on runs that were due while no host was running, and does not log them. However, a host that
-// has just started also tries a run that was due up to 10 s ago, or a sixth of the interval if that is less. This
-// prevents a run from being missed between an old host and its replacement.
+// Run neither starts nor logs the runs that were due while no host was running. To cover the gap in a deployment, a new
+// host looks back by up to 10 s, and by at most a sixth of the interval. It does not start such a run after a
+// quarantine, because the nodes may have lost its record.
 //
 // # Assumptions
 //
 // A record is a [redlock.MinHold] that ends five minutes after the start window, so the hosts' clocks must agree to
-// within four minutes. A late host can repeat a run if every node that it reaches has lost the record. This is possible
-// if the only Redis server restarts without persistence between two hosts' attempts, or if several nodes lose their
-// data before a running client has copied the record back. If that risk is unacceptable, also store [Occurrence.Due]
-// under a unique key in your database.
+// within four minutes. The nodes must also keep the record: if all reachable nodes lose it, a host that is late or was
+// disconnected can repeat the run. A single Redis loses its records when it restarts without persistence, whereas
+// several nodes keep them through a rolling restart. In best-effort mode, a restart within 10 s after a due time can
+// make any host repeat the run. To rule out these cases, store [Occurrence.Due] under a unique key in your database.
 //
 // # Logging
 //
 // Each of these messages has the attributes "job", "due" and "cause":
 //
-//   - "scheduled run failed" (Error): the job returned an error, panicked, hung or lost its lock.
-//   - "scheduled run skipped" (Warn): the previous run was still busy, or the lock stayed held. One host logs this.
+//   - "scheduled run failed" (Error): the job returned an error, panicked, timed out or lost its lock.
+//   - "scheduled run skipped" (Warn): the previous run was still busy.
 //   - "scheduled run may have been skipped" (Warn): this host could not start the run, and found no record that another
-//     host did. After a long suspension, one message covers all due times up to the attribute "until".
+//     host did. Each host that an outage affects logs this message. After a long suspension, one message covers all due
+//     times up to the attribute "until".
 //   - "scheduled run left to another client" (Info): a client that does not use this package held the job's lock.
 //
-// # Other clients of the lock
+// # Switching from another scheduler
 //
-// A job excludes any client that acquires the lock with the same name. Each run keeps that lock for at least a third of
-// the shortest interval, or one minute if that is less. You can therefore replace [redlock.Locker.TryDo] with such a
-// [redlock.MinHold] in one rolling deployment. Those clients neither read nor write records, so a host that is later
-// than the hold can still repeat a run until all of them are replaced.
+// Each run keeps the job's lock for a third of the shortest interval, or one minute if that is less. Hosts that call
+// [redlock.Locker.TryDo] with the same name and a MinHold of that length can therefore be replaced in one rolling
+// deployment. They write no records, so until all are replaced, a host that is late or disconnected for longer than
+// the hold can repeat a run.
 //
-// Stop a scheduler that has no such hold at least 10 s after a due time, and before the first host calls Run.
+// Other schedulers, such as one that runs on a leader, are not excluded. Stop them before the first host calls Run, and
+// leave 10 s between their last due time and that call.
 package schedule

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/test/require"
+	"github.com/quorumlock/redlock/redlocktest"
 	"github.com/quorumlock/redlock/schedule"
 )
 
@@ -126,9 +127,12 @@ func TestQuarantineOfAMajorityOnlyDelaysTheRun(t *testing.T) {
 func TestOutageWithAMisconfiguredNodeDoesNotEndRun(t *testing.T) {
 	simulate(t, 3, func(d *deployment) {
 		d.fleet.Node(0).Kill()
-		require.NoError(d, d.fleet.Node(1).Replicate())
-		require.NoError(d, d.fleet.Node(1).Demote())
-		d.startHost()
+		h := d.startHost()
+		// The node joins a fleet of another size, and so answers this host with ErrConfig.
+		h.cut()
+		require.NoError(d, d.fleet.Node(1).RestartEmpty())
+		require.NoError(d, redlocktest.BootstrapThrowAway(d.Context(), d.fleet.Clients()[1]))
+		h.recover()
 		d.sleepUntil(65 * time.Second)
 		require.NoError(d, d.fleet.Node(0).RestartEmpty())
 		require.NoError(d, d.fleet.Node(1).RestartEmpty())

@@ -4,11 +4,13 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 )
 
@@ -48,6 +50,15 @@ func checkName(locker *redlock.Locker, name string) error {
 	cancel()
 	_, err := locker.Inspect(ctx, name)
 	return err
+}
+
+// checkPermission returns ErrConfig if the ACL denies the record's key.
+func (r *record) checkPermission(ctx context.Context) error {
+	_, err := r.locker.Inspect(ctx, r.name)
+	if reply, found := errors.AsType[node.ServerError](err); found && strings.HasPrefix(reply.Error(), "NOPERM") {
+		return fmt.Errorf("%w: no permission for the job's records, such as %q: %w", redlock.ErrConfig, r.name, reply)
+	}
+	return nil
 }
 
 // write returns nil if a quorum stores this host's record, and ErrHeld if another host was first.

@@ -61,7 +61,8 @@ type runner struct {
 //
 // An error or panic in the job is logged, and does not stop Run. Neither does an outage. Run returns only these errors:
 //
-//   - [redlock.ErrConfig] if an argument is invalid. The name is a lock name of up to 1,024 bytes.
+//   - [redlock.ErrConfig] if an argument is invalid, or if the ACL denies the keys that start with the job's key and a
+//     slash. The name is a lock name of up to 1,024 bytes.
 //   - [redlock.ErrClosed] if the Locker is closed when a run is due.
 func Run(ctx context.Context, locker *redlock.Locker, name string, schedule Schedule, job Job, opts ...Option) error {
 	r := &runner{
@@ -76,6 +77,10 @@ func Run(ctx context.Context, locker *redlock.Locker, name string, schedule Sche
 		return fmt.Errorf("%w: job %.100q: %w", redlock.ErrConfig, name, err)
 	}
 	if err := checkName(locker, name); isFatal(err) {
+		return err
+	}
+	// Without this check, a host that may not write records would take the lock from hosts that can run the job.
+	if err := r.newClaim(started.UTC()).record.checkPermission(ctx); err != nil {
 		return err
 	}
 	r.minHold = min(shortestInterval(schedule, started)/3, time.Minute)

@@ -80,6 +80,20 @@ func TestScheduleThatFailsToAdvanceOnceContinues(t *testing.T) {
 	})
 }
 
+func TestHoldDoesNotDelayRunsThatAreCloseTogether(t *testing.T) {
+	simulate(t, 1, func(d *deployment) {
+		// The job is due at the seconds 0, 2 and 30 of each minute.
+		d.schedule = scheduleFunc(func(t time.Time) time.Time {
+			minute := t.Truncate(time.Minute)
+			return timetable{minute.Add(2 * time.Second), minute.Add(30 * time.Second), minute.Add(time.Minute)}.Next(t)
+		})
+		d.sleepUntil(70 * time.Second)
+		d.startHost()
+		d.sleepUntil(122500 * time.Millisecond)
+		d.requireRuns(time.Second, 90, 120, 122)
+	})
+}
+
 func TestLockerOfAGroup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		clients := redlocktest.New(t, 3, redlocktest.Piped()).Clients()
@@ -233,6 +247,26 @@ func TestRunReturnsErrClosed(t *testing.T) {
 		})
 		require.ErrorIs(t, schedule.Run(t.Context(), locker, jobName, schedule.Every(time.Minute), takes(0)), redlock.ErrClosed)
 	})
+}
+
+func TestACLThatDeniesTheRecordsIsRejectedImmediately(t *testing.T) {
+	redlocktest.RequireServer(t)
+	fleet := redlocktest.New(t, 1, redlocktest.Processes())
+	locker := fleet.Locker(t)
+	run := func(pattern string) error {
+		err := fleet.Node(0).Client().Do(t.Context(), "ACL", "SETUSER", "default", "resetkeys", "~redlock:*", "~report", pattern).Err()
+		require.NoError(t, err)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		return schedule.Run(ctx, locker, jobName, schedule.Every(100*time.Millisecond), func(context.Context, schedule.Occurrence) error {
+			cancel()
+			return nil
+		})
+	}
+	err := run("~other")
+	require.ErrorIs(t, err, redlock.ErrConfig)
+	require.ErrorContains(t, err, recordPrefix, "NOPERM")
+	require.NoError(t, run("~report/*"))
 }
 
 // scheduleFunc is a Schedule with the given Next method.

@@ -81,10 +81,11 @@ func shortestInterval(s Schedule, now time.Time) time.Duration {
 	return shortest
 }
 
-// sampleTimes returns times in a year that cover each hour of the week, and both summer and winter time.
+// sampleTimes returns times that are spread over a year, and over the days of the week, hours, minutes and seconds.
 func sampleTimes(first time.Time) (times []time.Time) {
-	for i := range 7 * 24 {
-		times = append(times, first.Add(time.Duration(i)*53*time.Hour))
+	const step = 53*time.Hour + 7*time.Minute + 13*time.Second
+	for i := range time.Duration(166) {
+		times = append(times, first.Add(i*step))
 	}
 	return times
 }
