@@ -13,7 +13,7 @@ import (
 )
 
 // BenchmarkBurst measures when the last of 1,000 jobs starts if all are due at once on 10 hosts. Each host is a Locker
-// in this process, and the nodes are real servers.
+// in this process, and the nodes are real servers. It also reports the highest number of keys on a node.
 func BenchmarkBurst(b *testing.B) {
 	redlocktest.RequireServer(b)
 	for _, nodeCount := range []int{1, 3, 5} {
@@ -25,9 +25,10 @@ func benchmarkBurst(b *testing.B, nodeCount int) {
 	const hostCount, jobCount = 10, 1000
 	fleet := redlocktest.New(b, nodeCount, redlocktest.Processes())
 	// The first due time leaves the hosts time to start.
-	dueTimes := timetable{time.Now().Add(3 * time.Second)}
-	for i := 1; i <= 100; i++ {
-		dueTimes = append(dueTimes, dueTimes[0].Add(time.Duration(i)*5*time.Second))
+	first := time.Now().Add(8 * time.Second).Round(0)
+	var dueTimes timetable
+	for i := range time.Duration(1000) {
+		dueTimes = append(dueTimes, first.Add(i*10*time.Second))
 	}
 	delays := make(chan time.Duration, hostCount*jobCount)
 	job := func(_ context.Context, run schedule.Occurrence) error {
@@ -51,17 +52,20 @@ func benchmarkBurst(b *testing.B, nodeCount int) {
 	}
 
 	var lastStarts []time.Duration
+	var keyCount int64
 	for b.Loop() {
 		var last time.Duration
 		for range jobCount {
 			last = max(last, <-delays)
 		}
 		lastStarts = append(lastStarts, last)
+		keyCount = max(keyCount, fleet.Node(0).Client().DBSize(ctx).Val())
 	}
 	slices.Sort(lastStarts)
 	b.ReportMetric(0, "ns/op")
 	b.ReportMetric(lastStarts[len(lastStarts)/2].Seconds()*1000, "median-ms")
 	b.ReportMetric(slices.Max(lastStarts).Seconds()*1000, "worst-ms")
+	b.ReportMetric(float64(keyCount), "keys")
 }
 
 // timetable is a Schedule with a sorted list of due times.
@@ -75,5 +79,5 @@ func (times timetable) Next(t time.Time) time.Time {
 	if i == len(times) {
 		return time.Time{}
 	}
-	return times[i].Round(0)
+	return times[i]
 }

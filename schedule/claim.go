@@ -1,8 +1,9 @@
 package schedule
 
-// This file decides which host starts a run. A host acquires the job's lock, records the due time, and starts the job.
-// The lock comes first so that the record is uncontended, and so reaches every healthy node. The other hosts poll until
-// they see the record, because the host with the lock may crash or shut down before it has written one.
+// This file decides which host starts a run. Shortly before the due time, the hosts compete for the job's lock. At the
+// due time, the winner records it and starts the job. The record is therefore uncontended and reaches every healthy
+// node, and the losers' requests do not delay the start. The losers poll until they see the record, because the winner
+// may crash or shut down before it has written one.
 
 import (
 	"context"
@@ -20,6 +21,9 @@ import (
 
 // metaPrefix distinguishes this package's runs from other clients of the job's lock.
 const metaPrefix = "scheduled run due "
+
+// recoveryTime is how long after a quarantine a waiting host needs to record its run.
+const recoveryTime = 5 * time.Second
 
 const mayBeSkipped = "scheduled run may have been skipped"
 
@@ -57,13 +61,11 @@ func (c *claim) resolve(ctx context.Context) error {
 			return cause
 		}
 		if c.mayBeTaken && errors.Is(cause, redlock.ErrNoQuorum) && errors.Is(cause, node.ErrQuarantine) {
+			// This host must not start the run, but another host may still do so after the quarantine.
+			c.pause(ctx, c.locker.MaxTTL()+recoveryTime)
 			break
 		}
-		// Waiting before the next request leaves the nodes to the hosts that are starting their jobs. The pause must be
-		// well below minHold, or this host could miss a run by a client that writes no records.
-		pause := min(c.minHold/3, time.Second)
-		pause += rand.N(pause/4 + 1)
-		if !c.sleepUntil(ctx, c.now().Add(pause)) {
+		if !c.pause(ctx, c.pollInterval()+rand.N(c.pollInterval()/4+1)) {
 			cause = errShutdown
 			break
 		}
@@ -81,10 +83,18 @@ func (c *claim) resolve(ctx context.Context) error {
 	return nil
 }
 
+// pause waits for d, counted from the due time if that is still ahead. It returns false if ctx is cancelled.
+func (c *claim) pause(ctx context.Context, d time.Duration) bool {
+	return c.sleepUntil(ctx, c.due) && c.sleepUntil(ctx, c.now().Add(d))
+}
+
 func (c *claim) isLate() bool { return c.now().After(c.windowEnd) }
 
 // attempt returns the reason to try again, or nil if some host has started or skipped the run.
 func (c *claim) attempt(ctx context.Context) error {
+	if c.isRunning.Load() && !c.sleepUntil(ctx, c.due) {
+		return errShutdown
+	}
 	if c.isRunning.Load() {
 		// Only the running host skips a run. To the others, a busy host looks the same as one that has just crashed.
 		return c.skipIfOverrun(ctx)
@@ -98,21 +108,28 @@ func (c *claim) attempt(ctx context.Context) error {
 		}
 		return err
 	}
+	acquired := time.Now()
 	c.mayBeTaken = false
 	mayStart, err := c.reserve(ctx, lock)
 	if !mayStart {
 		_ = lock.Unlock(context.WithoutCancel(ctx)) // The Locker retries a failed release.
 		return err
 	}
-	lock.SetMinHold(c.minHold)
+	lock.SetMinHold(time.Since(acquired) + c.minHold)
 	c.start(ctx, lock)
 	return nil
 }
 
-// reserve records the due time. It returns false without an error if another host has recorded it.
+// reserve waits for the due time and records it. It returns false without an error if another host has recorded it.
 func (c *claim) reserve(ctx context.Context, lock *redlock.Lock) (mayStart bool, err error) {
 	if isTaken := c.record.read(ctx); isTaken {
 		return false, nil
+	}
+	if !c.sleepUntil(ctx, c.due) {
+		return false, errShutdown
+	}
+	if err := lock.Reason(); err != nil { // Another host may be starting the run.
+		return false, err
 	}
 	if err := c.record.write(ctx); err != nil {
 		return false, err
@@ -148,6 +165,9 @@ func (c *claim) isHeldByOtherClient(ctx context.Context) bool {
 
 // giveUp does not record the run, because a host whose clock is behind may still be able to start it.
 func (c *claim) giveUp(ctx context.Context, cause error) {
+	if c.now().Before(c.due) {
+		return
+	}
 	if isTaken := c.record.read(ctx); isTaken {
 		return
 	}

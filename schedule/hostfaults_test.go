@@ -231,6 +231,16 @@ func TestRunDoesNotStartWithALostLock(t *testing.T) {
 	})
 }
 
+func TestShutdownJustBeforeADueTimeLeavesTheRunToAnotherHost(t *testing.T) {
+	simulate(t, 1, func(d *deployment) {
+		d.onFirst(lockedJob, func(h *host) { h.stop() })
+		d.startHosts(2)
+		d.sleepUntil(62 * time.Second)
+		d.requireRuns(time.Minute, 1)
+		d.requireMessages()
+	})
+}
+
 // The new host's clock has passed the due time when it starts, and the old host's has not when it stops.
 func TestDeploymentAtTheDueTimeDoesNotSkipIt(t *testing.T) {
 	simulate(t, 1, func(d *deployment) {

@@ -38,6 +38,17 @@ func TestRestartOfTheOnlyServerJustAfterAStartDoesNotRepeatIt(t *testing.T) {
 	}
 }
 
+func TestRestartOfTheOnlyServerJustBeforeADueTimeOnlyDelaysTheRun(t *testing.T) {
+	simulate(t, 1, func(d *deployment) {
+		d.startHosts(3)
+		d.sleepUntil(59500 * time.Millisecond)
+		require.NoError(d, d.fleet.Node(0).RestartEmpty())
+		d.sleepUntil(150 * time.Second)
+		d.requireRuns(time.Minute, 1, 2)
+		d.requireMessages()
+	})
+}
+
 func TestRecordSurvivesARollingRestart(t *testing.T) {
 	simulate(t, 3, func(d *deployment) {
 		d.schedule = timetable{d.began.Add(time.Minute), d.began.Add(70 * time.Second), d.began.Add(time.Hour)}

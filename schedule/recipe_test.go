@@ -62,7 +62,7 @@ func TestSwitchFromTheRecipeInOneDeployment(t *testing.T) {
 func TestRunOfTheRecipeIsRecordedForLateHosts(t *testing.T) {
 	simulate(t, 3, func(d *deployment) {
 		d.sleepUntil(55 * time.Second)
-		d.startProgram(time.Second, d.runRecipe(time.Minute))
+		d.startProgram(4*time.Second, d.runRecipe(time.Minute))
 		d.startHosts(2)
 		d.startProgram(-40*time.Second, d.runPackage)
 		d.sleepUntil(110 * time.Second)

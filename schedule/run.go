@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -20,7 +21,8 @@ type Job func(ctx context.Context, run Occurrence) error
 type Occurrence struct {
 	// Due is the time for which the run was scheduled, in UTC. It is the same on every host, even if the run starts late.
 	Due time.Time
-	// Lock is the job's lock, for use with package fence. It is released when the job returns.
+	// Lock is the job's lock, for use with package fence. It is acquired up to 3 s before the due time, and
+	// released when the job returns.
 	Lock *redlock.Lock
 }
 
@@ -113,7 +115,7 @@ func (r *runner) loop(ctx context.Context, started time.Time) error {
 	// A client without records may have started an earlier run, and its hold could end before this host sees it.
 	lookBack := min(r.minHold/2, maxLookBack)
 	due := next(r.schedule, started.Add(-lookBack))
-	for !due.IsZero() && r.sleepUntil(ctx, due) {
+	for !due.IsZero() && r.sleepUntil(ctx, due.Add(-r.headStart())) {
 		c := r.newClaim(due)
 		c.mayBeTaken = !due.After(started)
 		if overdue := r.now().Sub(c.record.end); overdue > 0 {
@@ -129,6 +131,12 @@ func (r *runner) loop(ctx context.Context, started time.Time) error {
 	}
 	return nil
 }
+
+// pollInterval is well below minHold, or this host could miss a run by a client that writes no records.
+func (r *runner) pollInterval() time.Duration { return min(r.minHold/3, time.Second) }
+
+// headStart returns how long before a due time this host requests the lock. It is random to spread the hosts' requests.
+func (r *runner) headStart() time.Duration { return r.pollInterval() + rand.N(2*r.pollInterval()+1) }
 
 // sleepUntil waits until the wall clock shows t. It returns false if ctx is cancelled.
 func (r *runner) sleepUntil(ctx context.Context, t time.Time) bool {

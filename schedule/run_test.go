@@ -54,6 +54,7 @@ func TestEachRunStartsOnceOnFiftyHosts(t *testing.T) {
 		last := d.lastStart()
 		require.Equal(d, "lock", last.Lock.Name(), jobName)
 		require.Equal(d, "due time", last.Due, d.began.Add(2*time.Minute))
+		require.Equal(d, "delay of the start", last.at.Sub(last.Due).Round(100*time.Millisecond), 0)
 	})
 }
 
@@ -161,6 +162,16 @@ func TestRunThatFindsThePreviousRunBusyIsSkippedAndLoggedOnce(t *testing.T) {
 		d.requireMessages(
 			"00:02:00 scheduled run skipped: the previous run is still busy",
 			"00:03:00 scheduled run skipped: the previous run is still busy")
+	})
+}
+
+func TestRunThatEndsJustBeforeTheNextDueTimeDoesNotDelayIt(t *testing.T) {
+	simulate(t, 1, func(d *deployment) {
+		d.job = takes(59500 * time.Millisecond)
+		d.startHosts(2)
+		d.sleepUntil(180100 * time.Millisecond)
+		d.requireRuns(time.Minute, 1, 2, 3)
+		d.requireMessages()
 	})
 }
 
