@@ -1,9 +1,8 @@
 package schedule
 
-// This file decides which host starts a run. Shortly before the due time, the hosts compete for the job's lock. At the
-// due time, the winner records it and starts the job. The record is therefore uncontended and reaches every healthy
-// node, and the losers' requests do not delay the start. The losers poll until they see the record, because the winner
-// may crash or shut down before it has written one.
+// This file decides which host starts a run. A host acquires the job's lock, records the due time, and starts the job.
+// The lock comes first so that the record is uncontended, and so reaches every healthy node. The other hosts poll until
+// they see the record, because the first host may crash or shut down before it has written one.
 
 import (
 	"context"
@@ -19,18 +18,20 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// metaPrefix distinguishes this package's runs from other clients of the job's lock.
-const metaPrefix = "scheduled run due "
+const (
+	// metaPrefix distinguishes this package's runs from other clients of the job's lock.
+	metaPrefix = "scheduled run due "
+	// recoveryTime is how long after a quarantine a waiting host needs to record its run.
+	recoveryTime = 5 * time.Second
 
-// recoveryTime is how long after a quarantine a waiting host needs to record its run.
-const recoveryTime = 5 * time.Second
-
-const mayBeSkipped = "scheduled run may have been skipped"
+	mayBeSkipped = "scheduled run may have been skipped"
+)
 
 var (
-	errBusy     = errors.New("the previous run is still busy")
-	errShutdown = errors.New("this host shut down while it was waiting to start the run")
-	errLate     = errors.New("this host did not get to the run within its start window")
+	errBusy        = errors.New("the previous run is still busy")
+	errShutdown    = errors.New("this host shut down while it was waiting to start the run")
+	errOtherClient = errors.New("a client that does not use package schedule has the job's lock")
+	errLate        = errors.New("this host did not get to the run within its start window")
 )
 
 // claim is one host's effort to start the run for one due time.
@@ -40,61 +41,85 @@ type claim struct {
 	due, windowEnd time.Time
 	// interval is the time until the next due time.
 	interval time.Duration
-	// mayBeTaken is true if another host has had the chance to start the run. A missing record then proves nothing after
-	// a quarantine, because the nodes may have lost it.
+	// mayBeTaken is true if this host has left the run to another host for a while. A missing record then proves nothing
+	// after a quarantine, because the nodes may have lost it.
 	mayBeTaken bool
 }
 
 func (r *runner) newClaim(due time.Time) *claim {
 	c := &claim{runner: r, due: due, interval: intervalAfter(r.schedule, due)}
 	c.windowEnd = due.Add(min(max(c.interval/2, time.Minute), time.Hour))
-	c.record = c.newRecord("due")
+	c.record = c.newRecord("due", c.windowEnd.Add(clockAllowance))
 	return c
 }
 
 // resolve returns when the run has been started, left to another host or logged. It returns only fatal errors.
 func (c *claim) resolve(ctx context.Context) error {
+	wasRefused := c.yieldToFirstHost(ctx)
 	cause := errLate
-	for !c.isLate() {
+	for !c.record.isTaken(ctx) {
+		if wasRefused && c.isHeldByOtherClient(ctx) {
+			if c.record.isFirstToWrite(ctx) {
+				c.log(slog.LevelInfo, "scheduled run left to another client", errOtherClient)
+			}
+			return nil
+		}
+		if !c.sleepUntil(ctx, c.due) {
+			c.giveUp(ctx, errShutdown)
+			return nil
+		}
+		if c.isLate() {
+			c.giveUp(ctx, cause)
+			return nil
+		}
 		cause = c.attempt(ctx)
 		if cause == nil || isFatal(cause) {
 			return cause
 		}
 		if c.mayBeTaken && errors.Is(cause, redlock.ErrNoQuorum) && errors.Is(cause, node.ErrQuarantine) {
 			// This host must not start the run, but another host may still do so after the quarantine.
-			c.pause(ctx, c.locker.MaxTTL()+recoveryTime)
-			break
-		}
-		if !c.pause(ctx, c.pollInterval()+rand.N(c.pollInterval()/4+1)) {
-			cause = errShutdown
-			break
-		}
-		if isTaken := c.record.read(ctx); isTaken {
+			c.sleepUntil(ctx, c.now().Add(c.locker.MaxTTL()+recoveryTime))
+			c.giveUp(ctx, cause)
 			return nil
 		}
-		if errors.Is(cause, redlock.ErrHeld) && c.isHeldByOtherClient(ctx) {
-			if c.record.isFirstToWrite(ctx) {
-				c.log(slog.LevelInfo, "scheduled run left to another client", cause)
-			}
-			return nil
-		}
+		wasRefused = errors.Is(cause, redlock.ErrHeld)
+		c.pause(ctx)
 	}
-	c.giveUp(context.WithoutCancel(ctx), cause)
 	return nil
 }
 
-// pause waits for d, counted from the due time if that is still ahead. It returns false if ctx is cancelled.
-func (c *claim) pause(ctx context.Context, d time.Duration) bool {
-	return c.sleepUntil(ctx, c.due) && c.sleepUntil(ctx, c.now().Add(d))
+// yieldToFirstHost picks a host to go first, while the run is not yet due. On every other host, it returns true
+// after the due time and a pause. Without this step, their requests would delay the start when many jobs are due.
+func (c *claim) yieldToFirstHost(ctx context.Context) (wasRefused bool) {
+	if !c.now().Before(c.due) {
+		return false
+	}
+	err := c.newRecord("first", c.due.Add(c.pollInterval())).write(ctx)
+	if !errors.Is(err, redlock.ErrHeld) {
+		return false
+	}
+	c.noteRefusal(err)
+	c.sleepUntil(ctx, c.due)
+	c.pause(ctx)
+	return true
+}
+
+func (c *claim) pause(ctx context.Context) {
+	jitter := rand.N(c.pollInterval()/4 + 1)
+	c.sleepUntil(ctx, c.now().Add(c.pollInterval()+jitter))
+}
+
+func (c *claim) noteRefusal(err error) {
+	// While nodes are failing, ErrHeld can also come from a competing request that gets no quorum either.
+	if errors.Is(err, redlock.ErrHeld) && !hasNodeError(err) {
+		c.mayBeTaken = true
+	}
 }
 
 func (c *claim) isLate() bool { return c.now().After(c.windowEnd) }
 
-// attempt returns the reason to try again, or nil if some host has started or skipped the run.
+// attempt returns nil if it has started or skipped the run, and otherwise the reason to try again.
 func (c *claim) attempt(ctx context.Context) error {
-	if c.isRunning.Load() && !c.sleepUntil(ctx, c.due) {
-		return errShutdown
-	}
 	if c.isRunning.Load() {
 		// Only the running host skips a run. To the others, a busy host looks the same as one that has just crashed.
 		return c.skipIfOverrun(ctx)
@@ -102,43 +127,28 @@ func (c *claim) attempt(ctx context.Context) error {
 	hostname, _ := os.Hostname() // The name is only for operators.
 	lock, err := c.locker.TryLock(ctx, c.name, redlock.Meta(metaPrefix+c.due.Format(time.RFC3339)+" on "+hostname))
 	if err != nil {
-		// While nodes are failing, ErrHeld can also come from a competing request that gets no quorum either.
-		if errors.Is(err, redlock.ErrHeld) && !hasNodeError(err) {
-			c.mayBeTaken = true
-		}
+		c.noteRefusal(err)
 		return err
 	}
-	acquired := time.Now()
 	c.mayBeTaken = false
-	mayStart, err := c.reserve(ctx, lock)
-	if !mayStart {
+	if err := c.reserve(ctx, lock); err != nil {
 		_ = lock.Unlock(context.WithoutCancel(ctx)) // The Locker retries a failed release.
 		return err
 	}
-	lock.SetMinHold(time.Since(acquired) + c.minHold)
+	lock.SetMinHold(c.minHold)
 	c.start(ctx, lock)
 	return nil
 }
 
-// reserve waits for the due time and records it. It returns false without an error if another host has recorded it.
-func (c *claim) reserve(ctx context.Context, lock *redlock.Lock) (mayStart bool, err error) {
-	if isTaken := c.record.read(ctx); isTaken {
-		return false, nil
-	}
-	if !c.sleepUntil(ctx, c.due) {
-		return false, errShutdown
-	}
-	if err := lock.Reason(); err != nil { // Another host may be starting the run.
-		return false, err
-	}
+// reserve records the due time, and returns nil if this host may start the job.
+func (c *claim) reserve(ctx context.Context, lock *redlock.Lock) error {
 	if err := c.record.write(ctx); err != nil {
-		return false, err
+		return err
 	}
 	if c.isLate() { // The host may have been suspended until an earlier record had expired.
-		return false, errLate
+		return errLate
 	}
-	err = lock.Reason()
-	return err == nil, err
+	return lock.Reason()
 }
 
 func (c *claim) skipIfOverrun(ctx context.Context) error {
@@ -165,14 +175,13 @@ func (c *claim) isHeldByOtherClient(ctx context.Context) bool {
 
 // giveUp does not record the run, because a host whose clock is behind may still be able to start it.
 func (c *claim) giveUp(ctx context.Context, cause error) {
-	if c.now().Before(c.due) {
-		return
-	}
-	if isTaken := c.record.read(ctx); isTaken {
+	ctx = context.WithoutCancel(ctx)
+	isDue := !c.now().Before(c.due)
+	if !isDue || c.record.isTaken(ctx) {
 		return
 	}
 	// Every host sees a lock that stays held, so they use a separate record to log that only once.
-	if errors.Is(cause, redlock.ErrHeld) && !c.newRecord("blocked").isFirstToWrite(ctx) {
+	if errors.Is(cause, redlock.ErrHeld) && !c.newRecord("blocked", c.record.end).isFirstToWrite(ctx) {
 		return
 	}
 	c.log(slog.LevelWarn, mayBeSkipped, cause)

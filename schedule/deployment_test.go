@@ -51,6 +51,7 @@ type deployment struct {
 type step string
 
 const (
+	becameFirst  step = "becoming first"
 	lockedJob    step = "locking the job"
 	lockedRecord step = "locking the record"
 	wroteRecord  step = "writing the record"
@@ -129,7 +130,7 @@ func (d *deployment) runPackage(ctx context.Context, h *host, job schedule.Job) 
 
 func (d *deployment) startProgram(clockOffset time.Duration, run program) *host {
 	ctx, stop := context.WithCancel(context.Background())
-	h := &host{clockOffset: clockOffset, stop: stop, done: make(chan struct{})}
+	h := &host{clockOffset: clockOffset, serving: ctx, stop: stop, done: make(chan struct{})}
 	var clients []redis.UniversalClient
 	for _, node := range d.fleet.Nodes() {
 		clients = append(clients, h.connect(node.Options()))
@@ -139,10 +140,12 @@ func (d *deployment) startProgram(clockOffset time.Duration, run program) *host 
 		case event.Err != nil:
 		case event.Kind == redlock.AcquireEnded && event.Name == jobName:
 			d.onStep(h, lockedJob, event.Name)
-		case event.Kind == redlock.AcquireEnded:
+		case event.Kind == redlock.AcquireEnded && strings.HasPrefix(event.Name, recordPrefix):
 			d.onStep(h, lockedRecord, event.Name)
-		case event.Kind == redlock.ReleaseEnded && event.Name != jobName:
+		case event.Kind == redlock.ReleaseEnded && strings.HasPrefix(event.Name, recordPrefix):
 			d.onStep(h, wroteRecord, event.Name)
+		case event.Kind == redlock.ReleaseEnded && strings.HasPrefix(event.Name, jobName+"/first/"):
+			d.onStep(h, becameFirst, event.Name)
 		}
 	})
 	locker, err := redlock.New(clients, append(slices.Clone(d.lockerOptions), observer)...)

@@ -17,9 +17,10 @@ import (
 type host struct {
 	number int
 	locker *redlock.Locker
-	// stop shuts the host down, and done is closed when that has finished.
-	stop context.CancelFunc
-	done chan struct{}
+	// stop cancels serving to shut the host down, and done is closed when that has finished.
+	serving context.Context
+	stop    context.CancelFunc
+	done    chan struct{}
 
 	mu          sync.Mutex
 	clockOffset time.Duration

@@ -1,6 +1,7 @@
 package schedule_test
 
 import (
+	"context"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -45,11 +46,15 @@ func TestHostThatIsSuspendedWhileItClaimsARunDoesNotRepeatIt(t *testing.T) {
 	simulate(t, 1, func(d *deployment) {
 		d.schedule = timetable{d.began.Add(time.Minute), d.began.Add(2 * time.Minute)}
 		// The observer blocks the host after it has checked the time, and before it asks for the lock.
-		pause := redlock.WithObserver(onceOn(redlock.AcquireStarted, func() { time.Sleep(7 * time.Minute) }))
+		pause := redlock.WithObserver(func(_ context.Context, event redlock.Event) {
+			if event.Kind == redlock.AcquireStarted && event.Name == jobName {
+				d.sleepUntil(8 * time.Minute)
+			}
+		})
 		d.lockerOptions = []redlock.Option{pause}
 		d.startHost()
 		d.lockerOptions = nil
-		d.startHost()
+		d.startProgram(-5*time.Second, d.runPackage)
 		d.sleepUntil(9 * time.Minute)
 		d.requireRuns(time.Minute, 1, 2)
 	})
@@ -142,7 +147,7 @@ func TestOnlyHostStartsLateWithinTheWindow(t *testing.T) {
 func TestAnotherHostTakesOverBeforeTheRunIsRecorded(t *testing.T) {
 	faults := map[string]func(*host){"crash": (*host).crash, "suspension": (*host).suspend, "partition": (*host).cut}
 	for name, fault := range faults {
-		for _, target := range []step{lockedJob, lockedRecord} {
+		for _, target := range []step{becameFirst, lockedJob, lockedRecord} {
 			t.Run(name+" after "+string(target), func(t *testing.T) {
 				simulate(t, 3, func(d *deployment) {
 					d.onFirst(target, fault)
@@ -233,7 +238,7 @@ func TestRunDoesNotStartWithALostLock(t *testing.T) {
 
 func TestShutdownJustBeforeADueTimeLeavesTheRunToAnotherHost(t *testing.T) {
 	simulate(t, 1, func(d *deployment) {
-		d.onFirst(lockedJob, func(h *host) { h.stop() })
+		d.onFirst(becameFirst, func(h *host) { h.stop() })
 		d.startHosts(2)
 		d.sleepUntil(62 * time.Second)
 		d.requireRuns(time.Minute, 1)

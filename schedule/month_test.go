@@ -201,7 +201,7 @@ func (m *month) randomFault(faults *sync.WaitGroup) func(*host) {
 
 func (m *month) aimFault(faults *sync.WaitGroup) {
 	inject := m.randomFault(faults)
-	target := []step{lockedJob, lockedRecord, wroteRecord}[m.random.IntN(3)]
+	target := []step{becameFirst, lockedJob, lockedRecord, wroteRecord}[m.random.IntN(4)]
 	spared := m.running[0]
 	fault := func(h *host, completed step, lockName string) {
 		if h != spared && completed == target && m.aimedFault.Swap(nil) != nil {
@@ -230,10 +230,9 @@ func (m *month) restartNodes(faults *sync.WaitGroup) {
 
 func (m *month) replaceStoppedHosts() {
 	for i, h := range m.running {
-		select {
-		case <-h.done:
+		if h.serving.Err() != nil {
+			h.recover() // A suspended host could not finish its shutdown.
 			m.running[i] = m.newHost()
-		default:
 		}
 	}
 }

@@ -59,15 +59,25 @@ func TestSwitchFromTheRecipeInOneDeployment(t *testing.T) {
 	}
 }
 
+func TestRecipeRunsTheJobIfTheFirstHostCrashesBeforeItIsDue(t *testing.T) {
+	simulate(t, 1, func(d *deployment) {
+		d.onFirst(becameFirst, (*host).crash)
+		d.startProgram(0, d.runRecipe(time.Minute))
+		d.startHost()
+		d.sleepUntil(61 * time.Second)
+		d.requireRuns(time.Minute, 1)
+	})
+}
+
 func TestRunOfTheRecipeIsRecordedForLateHosts(t *testing.T) {
 	simulate(t, 3, func(d *deployment) {
 		d.sleepUntil(55 * time.Second)
-		d.startProgram(4*time.Second, d.runRecipe(time.Minute))
+		d.startProgram(time.Second, d.runRecipe(time.Minute))
 		d.startHosts(2)
 		d.startProgram(-40*time.Second, d.runPackage)
 		d.sleepUntil(110 * time.Second)
 		d.requireRuns(time.Minute, 1)
-		d.requireMessages("00:01:00 scheduled run left to another client: redlock: held by another")
+		d.requireMessages("00:01:00 scheduled run left to another client")
 	})
 }
 

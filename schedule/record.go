@@ -21,8 +21,8 @@ const (
 	holdSuffix = "ended"
 )
 
-// record is one host's view of the mark that a due time has been dealt with. On the nodes, the mark is a released lock
-// with a MinHold. A long Lease would also survive a crash, but could keep a restarted node from voting on any lock.
+// record is a mark on the nodes that only one host can write for a due time. It is a released lock with a MinHold.
+// A long Lease would also survive a crash, but could keep a restarted node from voting on any lock.
 type record struct {
 	locker *redlock.Locker
 	now    func() time.Time
@@ -34,14 +34,14 @@ type record struct {
 	isAttempted, isConfirmed bool
 }
 
-func (c *claim) newRecord(kind string) *record {
+func (c *claim) newRecord(kind string, end time.Time) *record {
 	firstChoice := c.name + "/" + kind + "/" + c.due.Format(time.RFC3339Nano)
 	name := firstChoice
 	// A Locker of package groups accepts only the names that hash to its group. Every host finds the same one.
 	for i := 1; errors.Is(checkName(c.locker, name), redlock.ErrConfig); i++ {
 		name = firstChoice + "/" + strconv.Itoa(i)
 	}
-	return &record{locker: c.locker, now: c.now, name: name, end: c.windowEnd.Add(clockAllowance), meta: rand.Text()}
+	return &record{locker: c.locker, now: c.now, name: name, end: end, meta: rand.Text()}
 }
 
 // checkName returns ErrConfig if the Locker rejects a name. The cancelled context keeps it from contacting the nodes.
@@ -81,9 +81,9 @@ func (r *record) isFirstToWrite(ctx context.Context) bool {
 	return !errors.Is(r.write(ctx), redlock.ErrHeld)
 }
 
-// read reports whether another host has written the record. If it finds this host's record instead, it sets isConfirmed,
+// isTaken reports whether another host has written the record. If it finds this host's record instead, it sets isConfirmed,
 // because a write can take effect despite an error.
-func (r *record) read(ctx context.Context) (isTaken bool) {
+func (r *record) isTaken(ctx context.Context) bool {
 	state, _ := r.locker.Inspect(ctx, r.name) // The nodes that did respond may still show the record.
 	if !r.isAttempted {
 		// One node is enough. Either the other nodes have lost the record, or its writer is still trying.

@@ -21,8 +21,7 @@ type Job func(ctx context.Context, run Occurrence) error
 type Occurrence struct {
 	// Due is the time for which the run was scheduled, in UTC. It is the same on every host, even if the run starts late.
 	Due time.Time
-	// Lock is the job's lock, for use with package fence. It is acquired up to 3 s before the due time, and
-	// released when the job returns.
+	// Lock is the job's lock, for use with package fence. It is released when the job returns.
 	Lock *redlock.Lock
 }
 
@@ -135,7 +134,7 @@ func (r *runner) loop(ctx context.Context, started time.Time) error {
 // pollInterval is well below minHold, or this host could miss a run by a client that writes no records.
 func (r *runner) pollInterval() time.Duration { return min(r.minHold/3, time.Second) }
 
-// headStart returns how long before a due time this host requests the lock. It is random to spread the hosts' requests.
+// headStart returns how long before a due time this host asks to go first. It is random to spread the requests.
 func (r *runner) headStart() time.Duration { return r.pollInterval() + rand.N(2*r.pollInterval()+1) }
 
 // sleepUntil waits until the wall clock shows t. It returns false if ctx is cancelled.

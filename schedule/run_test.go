@@ -19,22 +19,6 @@ import (
 	"github.com/quorumlock/redlock/schedule"
 )
 
-// onceOn returns an observer that calls action for the first event of a kind.
-func onceOn(kind redlock.EventKind, action func()) func(context.Context, redlock.Event) {
-	first := make(chan struct{}, 1)
-	first <- struct{}{}
-	return func(_ context.Context, event redlock.Event) {
-		if event.Kind != kind {
-			return
-		}
-		select {
-		case <-first:
-			action()
-		default:
-		}
-	}
-}
-
 // inFirstRun returns a job that calls first in its first run, and otherwise succeeds.
 func inFirstRun(first schedule.Job) schedule.Job {
 	return func(ctx context.Context, run schedule.Occurrence) error {
@@ -301,7 +285,7 @@ func TestInvalidInputIsRejectedImmediately(t *testing.T) {
 		message string
 		change  func(*arguments)
 	}{
-		{"the interval 0s is shorter than 10ms", func(a *arguments) { a.schedule = schedule.Every(0) }},
+		{"the interval 0s is shorter than 100ms", func(a *arguments) { a.schedule = schedule.Every(0) }},
 		{"the interval -1h0m0s is shorter", func(a *arguments) { a.schedule = schedule.Every(-time.Hour) }},
 		{"the interval 60ns is shorter", func(a *arguments) { a.schedule = schedule.Every(60) }},
 		{"no due time in the future", func(a *arguments) { a.schedule = timetable{} }},

@@ -18,13 +18,13 @@ type Schedule interface {
 }
 
 // Every returns a schedule that is due at each multiple of interval in UTC. For example, Every(time.Hour) is due on the
-// hour, and Every(24*time.Hour) at midnight UTC. [Run] rejects an interval below 10 ms.
+// hour, and Every(24*time.Hour) at midnight UTC. [Run] rejects an interval below 100 ms, because each
+// run takes several round trips to the nodes.
 func Every(interval time.Duration) Schedule { return every(interval) }
 
 type every time.Duration
 
-// minInterval catches an interval whose unit was omitted.
-const minInterval = every(10 * time.Millisecond)
+const minInterval = every(100 * time.Millisecond)
 
 func (e every) Next(t time.Time) time.Time { return t.Truncate(time.Duration(e)).Add(time.Duration(e)) }
 
