@@ -90,6 +90,7 @@ func episodesOfMonth(t *testing.T) (episodes []timetable) {
 // whole month would take most of an hour, so it skips the time between episodes by stepping all clocks.
 type month struct {
 	*deployment
+	seed     uint64
 	random   *rand.Rand
 	program  program
 	episodes []timetable
@@ -106,7 +107,7 @@ type month struct {
 }
 
 func newMonth(d *deployment, seed uint64, run program) *month {
-	m := &month{deployment: d, random: rand.New(rand.NewPCG(seed, 0)), program: run, episodes: episodesOfMonth(d.T)}
+	m := &month{deployment: d, seed: seed, random: rand.New(rand.NewPCG(seed, 0)), program: run, episodes: episodesOfMonth(d.T)}
 	m.spared = map[time.Time]*host{}
 	// The last due time lets hosts start after the last episode.
 	d.schedule = append(slices.Concat(m.episodes...), m.episodes[0][0].AddDate(1, 0, 0))
@@ -159,6 +160,8 @@ func (m *month) play(dueTimes timetable) {
 	settled := time.After(2*maxClockOffset + maxFaultDuration + 50*time.Second)
 	m.replaceStoppedHosts()
 	time.Sleep(15 * time.Second)
+	// The hosts' jitter is not seeded, so each episode has its own stream to keep the plan of a seed the same.
+	m.random = rand.New(rand.NewPCG(m.seed, uint64(dueTimes[0].Unix())))
 	m.random.Shuffle(len(m.running), func(i, j int) { m.running[i], m.running[j] = m.running[j], m.running[i] })
 	for _, due := range dueTimes {
 		m.spared[due] = m.running[0]
