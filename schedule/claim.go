@@ -1,8 +1,9 @@
 package schedule
 
-// This file decides which host starts a run. A host acquires the job's lock, records the due time, and starts the job.
-// The lock comes first so that the record is uncontended, and so reaches every healthy node. The other hosts poll until
-// they see the record, because the first host may crash or shut down before it has written one.
+// This file decides which host starts a run. One host is chosen in advance to go first. At the due time it acquires the
+// job's lock, records the due time, and starts the job. The lock makes the record uncontended, so that it reaches every
+// healthy node. The other hosts make the same attempts until they see the record, because the first host may crash or
+// shut down before it has written one.
 
 import (
 	"context"
@@ -41,8 +42,8 @@ type claim struct {
 	due, windowEnd time.Time
 	// interval is the time until the next due time.
 	interval time.Duration
-	// mayBeTaken is true if this host has left the run to another host for a while. A missing record then proves nothing
-	// after a quarantine, because the nodes may have lost it.
+	// mayBeTaken is true if another host was ahead of this one, or the run was due before this host started. A missing
+	// record then proves nothing after a quarantine, because the nodes may have lost it.
 	mayBeTaken bool
 }
 
@@ -55,15 +56,9 @@ func (r *runner) newClaim(due time.Time) *claim {
 
 // resolve returns when the run has been started, left to another host or logged. It returns only fatal errors.
 func (c *claim) resolve(ctx context.Context) error {
-	wasRefused := c.yieldToFirstHost(ctx)
+	c.yieldToFirstHost(ctx)
 	cause := errLate
 	for !c.record.isTaken(ctx) {
-		if wasRefused && c.isHeldByOtherClient(ctx) {
-			if c.record.isFirstToWrite(ctx) {
-				c.log(slog.LevelInfo, "scheduled run left to another client", errOtherClient)
-			}
-			return nil
-		}
 		if !c.sleepUntil(ctx, c.due) {
 			c.giveUp(ctx, errShutdown)
 			return nil
@@ -82,26 +77,23 @@ func (c *claim) resolve(ctx context.Context) error {
 			c.giveUp(ctx, cause)
 			return nil
 		}
-		wasRefused = errors.Is(cause, redlock.ErrHeld)
 		c.pause(ctx)
 	}
 	return nil
 }
 
-// yieldToFirstHost picks a host to go first, while the run is not yet due. On every other host, it returns true
-// after the due time and a pause. Without this step, their requests would delay the start when many jobs are due.
-func (c *claim) yieldToFirstHost(ctx context.Context) (wasRefused bool) {
+// yieldToFirstHost picks a host to go first, and holds back the others until shortly after the due time. If many jobs
+// are due at once, the requests of all hosts would otherwise delay the starts.
+func (c *claim) yieldToFirstHost(ctx context.Context) {
 	if !c.now().Before(c.due) {
-		return false
+		return
 	}
 	err := c.newRecord("first", c.due.Add(c.pollInterval())).write(ctx)
-	if !errors.Is(err, redlock.ErrHeld) {
-		return false
+	if errors.Is(err, redlock.ErrHeld) {
+		c.noteRefusal(err)
+		c.sleepUntil(ctx, c.due)
+		c.pause(ctx)
 	}
-	c.noteRefusal(err)
-	c.sleepUntil(ctx, c.due)
-	c.pause(ctx)
-	return true
 }
 
 func (c *claim) pause(ctx context.Context) {
@@ -118,7 +110,8 @@ func (c *claim) noteRefusal(err error) {
 
 func (c *claim) isLate() bool { return c.now().After(c.windowEnd) }
 
-// attempt returns nil if it has started or skipped the run, and otherwise the reason to try again.
+// attempt returns nil if it has started the run, skipped it or left it to another client. Otherwise it returns the
+// reason to try again.
 func (c *claim) attempt(ctx context.Context) error {
 	if c.isRunning.Load() {
 		// Only the running host skips a run. To the others, a busy host looks the same as one that has just crashed.
@@ -126,6 +119,12 @@ func (c *claim) attempt(ctx context.Context) error {
 	}
 	hostname, _ := os.Hostname() // The name is only for operators.
 	lock, err := c.locker.TryLock(ctx, c.name, redlock.Meta(metaPrefix+c.due.Format(time.RFC3339)+" on "+hostname))
+	if errors.Is(err, redlock.ErrHeld) && c.isHeldByOtherClient(ctx) {
+		if c.record.isFirstToWrite(ctx) {
+			c.log(slog.LevelInfo, "scheduled run left to another client", errOtherClient)
+		}
+		return nil
+	}
 	if err != nil {
 		c.noteRefusal(err)
 		return err
@@ -152,8 +151,9 @@ func (c *claim) reserve(ctx context.Context, lock *redlock.Lock) error {
 }
 
 func (c *claim) skipIfOverrun(ctx context.Context) error {
-	if c.now().Before(c.overrunsAt) {
-		return errBusy // The previous run has started late, so waiting for it lets the job catch up after a quarantine.
+	// The previous run may be busy only because polling or a quarantine has delayed its start.
+	if now := c.now(); now.Before(c.due.Add(2*c.pollInterval())) || now.Before(c.overrunsAt) {
+		return errBusy
 	}
 	if err := c.record.write(ctx); err != nil {
 		return err

@@ -19,16 +19,17 @@
 // but at least one minute and at most one hour.
 //
 // Run neither starts nor logs the runs that were due while no host was running. To cover the gap in a deployment, a new
-// host also starts a run that was due up to 10 s earlier. This limit is at most a sixth of the shortest interval.
+// host also starts a run that was due up to 10 s earlier. This limit is at most a sixth of the shortest interval,
+// and is zero if the nodes are in quarantine.
 //
-// A restart may erase a record. If the nodes enter quarantine within 3 s of a due time, only the host that was chosen to
-// go first can therefore start that run, and a new host never starts an earlier run after a quarantine. If all eligible
-// hosts shut down during the quarantine, the run is skipped and logged.
+// Up to 3 s before each due time, one host is chosen to go first, and the others stand by. If a quarantine begins after
+// that choice, the others do not start the run, because the nodes may have lost its record. If the first host then shuts
+// down, or was waiting for the lock, the run is skipped and logged.
 //
 // # Assumptions
 //
 // A record is a [redlock.MinHold] that ends five minutes after the start window, so the hosts' clocks must agree to
-// within four minutes. The nodes must also keep the record: if all reachable nodes lose it, a host that was suspended or
+// within four minutes. The nodes must also keep the record: if a majority of them lose it, a host that was suspended or
 // disconnected, or whose clock is behind, can repeat the run. A single Redis loses its records when it restarts without
 // persistence, whereas several nodes keep them through a rolling restart. In best-effort mode, a restart within 10 s
 // after a due time can make any host repeat the run. To rule out these cases, store [Occurrence.Due] under a unique key

@@ -81,6 +81,16 @@ func TestRunOfTheRecipeIsRecordedForLateHosts(t *testing.T) {
 	})
 }
 
+func TestLaggingHostSeesTheEndOfTheHoldOfTheRecipe(t *testing.T) {
+	simulate(t, 1, func(d *deployment) {
+		d.sleepUntil(50 * time.Second)
+		d.startProgram(0, d.runRecipe(time.Minute))
+		d.startProgram(-19500*time.Millisecond, d.runPackage)
+		d.sleepUntil(110 * time.Second)
+		d.requireRuns(time.Minute, 1)
+	})
+}
+
 func TestNewHostDoesNotLookBackBeyondTheHoldOfTheRecipe(t *testing.T) {
 	simulate(t, 1, func(d *deployment) {
 		d.schedule = schedule.Every(12 * time.Second)

@@ -159,6 +159,16 @@ func TestRunThatEndsJustBeforeTheNextDueTimeDoesNotDelayIt(t *testing.T) {
 	})
 }
 
+func TestRunThatEndsJustAfterTheNextDueTimeOnlyDelaysIt(t *testing.T) {
+	simulate(t, 1, func(d *deployment) {
+		d.job = inFirstRun(takes(61 * time.Second))
+		d.startHosts(2)
+		d.sleepUntil(125 * time.Second)
+		d.requireRuns(time.Minute, 1, 2)
+		d.requireMessages()
+	})
+}
+
 func TestTimeoutCancelsTheJob(t *testing.T) {
 	simulate(t, 1, func(d *deployment) {
 		d.schedule = timetable{d.began.Add(time.Minute)}
