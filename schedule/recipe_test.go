@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/test/require"
+	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/schedule"
 )
@@ -37,6 +38,7 @@ func (d *deployment) runRecipe(interval time.Duration) program {
 }
 
 func TestSwitchFromTheRecipeInOneDeployment(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
 	for _, newHostOffset := range []time.Duration{-9 * time.Second, 0, 9 * time.Second} {
 		for _, duration := range []time.Duration{0, 30 * time.Second} {
 			t.Run(fmt.Sprint(newHostOffset, " ", duration), func(t *testing.T) {

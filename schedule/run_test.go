@@ -14,6 +14,7 @@ import (
 
 	"github.com/quorumlock/redlock/groups"
 	"github.com/quorumlock/redlock/internal/test/require"
+	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 	"github.com/quorumlock/redlock/schedule"
@@ -30,6 +31,7 @@ func inFirstRun(first schedule.Job) schedule.Job {
 }
 
 func TestEachRunStartsOnceOnFiftyHosts(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
 	simulate(t, 3, func(d *deployment) {
 		d.startHosts(50)
 		d.sleepUntil(122 * time.Second)
@@ -222,6 +224,7 @@ func TestShutdownCancelsTheJobAndKeepsItsLockUntilItReturns(t *testing.T) {
 }
 
 func TestKeysStayBounded(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
 	simulate(t, 1, func(d *deployment) {
 		d.schedule = schedule.Every(5 * time.Second)
 		d.startHosts(2)
