@@ -39,9 +39,9 @@ type deployment struct {
 
 	fleet *redlocktest.Fleet
 	began time.Time
+	hosts []*host
 
 	mu       sync.Mutex
-	hosts    []*host
 	starts   []*start
 	messages []message
 	overlaps int
@@ -152,8 +152,6 @@ func (d *deployment) startProgram(clockOffset time.Duration, run program) *host 
 	require.NoError(d, err)
 	h.locker = locker
 
-	d.mu.Lock()
-	defer d.mu.Unlock()
 	h.number = len(d.hosts)
 	d.hosts = append(d.hosts, h)
 	go func() {
@@ -166,6 +164,7 @@ func (d *deployment) startProgram(clockOffset time.Duration, run program) *host 
 			client.Close()
 		}
 	}()
+	synctest.Wait() // The program must read its start time before the test can suspend it.
 	return h
 }
 

@@ -49,6 +49,40 @@ func TestRestartOfTheOnlyServerJustBeforeADueTimeOnlyDelaysTheRun(t *testing.T) 
 	})
 }
 
+func TestRestartJustAfterALateStartDoesNotRepeatIt(t *testing.T) {
+	simulate(t, 1, func(d *deployment) {
+		hosts := d.startHosts(2)
+		d.onFirst(wroteRecord, func(*host) {
+			time.AfterFunc(500*time.Millisecond, func() { require.NoError(d, d.fleet.Node(0).RestartEmpty()) })
+		})
+		for _, h := range hosts {
+			h.suspend() // No host is chosen to go first.
+		}
+		d.sleepUntil(65 * time.Second)
+		for _, h := range hosts {
+			h.recover()
+		}
+		d.sleepUntil(110 * time.Second)
+		d.requireRuns(time.Minute, 1)
+	})
+}
+
+func TestHostThatHasTakenOverARunStartsItAfterAQuarantine(t *testing.T) {
+	simulate(t, 1, func(d *deployment) {
+		d.onFirst(becameFirst, (*host).crash)
+		crashFirst := d.onStep
+		d.onFirst(lockedJob, func(*host) { require.NoError(d, d.fleet.Node(0).RestartEmpty()) })
+		restartNode := d.onStep
+		d.onStep = func(h *host, completed step, lockName string) {
+			crashFirst(h, completed, lockName)
+			restartNode(h, completed, lockName)
+		}
+		d.startHosts(2)
+		d.sleepUntil(110 * time.Second)
+		d.requireRuns(time.Minute, 1)
+	})
+}
+
 func TestRecordSurvivesARollingRestart(t *testing.T) {
 	simulate(t, 3, func(d *deployment) {
 		d.schedule = timetable{d.began.Add(time.Minute), d.began.Add(70 * time.Second), d.began.Add(time.Hour)}

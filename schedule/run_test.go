@@ -33,10 +33,17 @@ func inFirstRun(first schedule.Job) schedule.Job {
 func TestEachRunStartsOnceOnFiftyHosts(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	simulate(t, 3, func(d *deployment) {
+		var requests atomic.Int32
+		d.lockerOptions = []redlock.Option{redlock.WithObserver(func(_ context.Context, event redlock.Event) {
+			if event.Kind == redlock.AcquireStarted && event.Name == jobName {
+				requests.Add(1)
+			}
+		})}
 		d.startHosts(50)
 		d.sleepUntil(122 * time.Second)
 		d.requireRuns(time.Minute, 1, 2)
 		d.requireMessages()
+		require.Equal(d, "requests for the job's lock", requests.Load(), 2)
 		last := d.lastStart()
 		require.Equal(d, "lock", last.Lock.Name(), jobName)
 		require.Equal(d, "due time", last.Due, d.began.Add(2*time.Minute))
@@ -164,7 +171,7 @@ func TestRunThatEndsJustBeforeTheNextDueTimeDoesNotDelayIt(t *testing.T) {
 func TestRunThatEndsJustAfterTheNextDueTimeOnlyDelaysIt(t *testing.T) {
 	simulate(t, 1, func(d *deployment) {
 		d.job = inFirstRun(takes(61 * time.Second))
-		d.startHosts(2)
+		d.startHost()
 		d.sleepUntil(125 * time.Second)
 		d.requireRuns(time.Minute, 1, 2)
 		d.requireMessages()
