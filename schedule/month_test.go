@@ -31,7 +31,7 @@ func TestMonth(t *testing.T) {
 			simulate(t, 3, func(d *deployment) {
 				m := newMonth(d, seed, d.runPackage)
 				for _, dueTimes := range m.episodes {
-					m.play(dueTimes)
+					m.runEpisode(dueTimes)
 				}
 				for _, due := range slices.Concat(m.episodes...) {
 					if err := m.check(due); err != nil {
@@ -50,7 +50,7 @@ func TestMonthCatchesTheRecipe(t *testing.T) {
 	simulate(t, 3, func(d *deployment) {
 		m := newMonth(d, *firstSeed, d.runRecipe(monthInterval))
 		for _, dueTimes := range m.episodes {
-			m.play(dueTimes)
+			m.runEpisode(dueTimes)
 			if slices.ContainsFunc(dueTimes, func(due time.Time) bool { return errors.Is(m.check(due), errRepeated) }) {
 				return
 			}
@@ -86,7 +86,7 @@ func episodesOfMonth(t *testing.T) (episodes []timetable) {
 	return episodes
 }
 
-// month plays an episode of faults around each group of due times. Simulating the health checks of idle Lockers for a
+// month runs an episode of faults around each group of due times. Simulating the health checks of idle Lockers for a
 // whole month would take most of an hour, so it skips the time between episodes by stepping all clocks.
 type month struct {
 	*deployment
@@ -151,8 +151,8 @@ func (m *month) skipTo(t time.Time) {
 	}
 }
 
-// play injects faults around the due times, and returns when the hosts have dealt with them.
-func (m *month) play(dueTimes timetable) {
+// runEpisode injects faults around the due times, and returns when the hosts have dealt with them.
+func (m *month) runEpisode(dueTimes timetable) {
 	m.skipTo(dueTimes[0].Add(-maxClockOffset - 15*time.Second))
 	for _, h := range m.running {
 		h.recover() // A host that was left suspended wakes up hours late.

@@ -100,6 +100,27 @@ func TestRecordSurvivesARollingRestart(t *testing.T) {
 	})
 }
 
+// The nodes do not copy a hold whose release was retried.
+func TestRecordThatWasNotConfirmedAtFirstSurvivesARollingRestart(t *testing.T) {
+	simulate(t, 3, func(d *deployment) {
+		d.schedule = timetable{d.began.Add(time.Minute), d.began.Add(4 * time.Minute), d.began.Add(time.Hour)}
+		d.onFirst(lockedRecord, func(h *host) {
+			h.cut()
+			time.AfterFunc(5*time.Second, h.recover)
+		})
+		d.startHost()
+		d.startProgram(-80*time.Second, d.runPackage)
+		d.sleepUntil(80 * time.Second)
+		d.requireRuns(time.Minute, 1)
+		for _, node := range d.fleet.Nodes() {
+			require.NoError(d, node.RestartEmpty())
+			time.Sleep(14 * time.Second)
+		}
+		d.sleepUntil(3 * time.Minute)
+		d.requireRuns(time.Minute, 1)
+	})
+}
+
 func TestRecordOnOneNodeIsEnough(t *testing.T) {
 	simulate(t, 3, func(d *deployment) {
 		d.sleepUntil(40 * time.Second)

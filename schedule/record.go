@@ -30,8 +30,10 @@ type record struct {
 	end    time.Time
 	// meta lets this host recognize its own record.
 	meta string
-	// isAttempted is true once this host has sent its record, and isConfirmed once it has seen the record on a quorum.
-	isAttempted, isConfirmed bool
+	// isAttempted is true once this host has sent its record.
+	isAttempted bool
+	// leftover is the value that an earlier attempt of this host has left on the nodes, if any.
+	leftover string
 }
 
 func (c *claim) newRecord(kind string, end time.Time) *record {
@@ -63,8 +65,10 @@ func (r *record) checkPermission(ctx context.Context) error {
 
 // write returns nil if a quorum stores this host's record, and ErrHeld if another host was first.
 func (r *record) write(ctx context.Context) error {
-	if r.isConfirmed {
-		return nil
+	if r.leftover != "" {
+		// The leftover cannot serve as the record, because only a confirmed hold is copied to restarted nodes.
+		_ = r.locker.Release(ctx, r.name, r.leftover) // If the value remains, TryLock fails.
+		r.leftover = ""
 	}
 	// The hold counts from the acquisition. Computing it beforehand means that a suspension can only lengthen it.
 	hold := max(r.end.Sub(r.now()), 0)
@@ -81,17 +85,20 @@ func (r *record) isFirstToWrite(ctx context.Context) bool {
 	return !errors.Is(r.write(ctx), redlock.ErrHeld)
 }
 
-// isTaken reports whether another host has written the record. If it finds this host's record instead, it sets isConfirmed,
-// because a write can take effect despite an error.
+// isTaken reports whether another host has written the record. It also sets leftover, because a write can take effect
+// despite an error.
 func (r *record) isTaken(ctx context.Context) bool {
 	state, _ := r.locker.Inspect(ctx, r.name) // The nodes that did respond may still show the record.
 	if !r.isAttempted {
 		// One node is enough. Either the other nodes have lost the record, or its writer is still trying.
 		return slices.ContainsFunc(state.Nodes, isHold)
 	}
-	isOnQuorum := strings.HasSuffix(state.Meta, holdSuffix)
-	r.isConfirmed = isOnQuorum && strings.HasPrefix(state.Meta, r.meta)
-	return isOnQuorum && !r.isConfirmed
+	for _, reply := range state.Nodes {
+		if isHold(reply) && strings.Contains(reply.Value, r.meta) {
+			r.leftover = reply.Value
+		}
+	}
+	return strings.HasSuffix(state.Meta, holdSuffix) && !strings.HasPrefix(state.Meta, r.meta)
 }
 
 func isHold(state redlock.NodeState) bool { return strings.HasSuffix(state.Value, holdSuffix) }
