@@ -3,7 +3,7 @@ module github.com/quorumlock/redlock/otel
 go 1.26.0
 
 require (
-	github.com/quorumlock/redlock v0.0.0-20270105152514-8300b585204f
+	github.com/quorumlock/redlock v0.0.0-20270105181835-398e9386467c
 	go.opentelemetry.io/otel v1.47.0
 	go.opentelemetry.io/otel/metric v1.47.0
 	go.opentelemetry.io/otel/sdk v1.47.0
