@@ -130,6 +130,7 @@ func (c *claim) attempt(ctx context.Context) error {
 		return err
 	}
 	c.mayBeTaken = false
+	c.overrunsAt = c.now().Add(c.interval / 2)
 	if err := c.reserve(ctx, lock); err != nil {
 		_ = lock.Unlock(context.WithoutCancel(ctx)) // The Locker retries a failed release.
 		return err

@@ -16,7 +16,6 @@ const abandonAfter = 10 * time.Second
 
 // start runs the job in the background, so that this host can report the runs that it blocks.
 func (c *claim) start(ctx context.Context, lock *redlock.Lock) {
-	c.overrunsAt = c.now().Add(c.interval / 2)
 	c.isRunning.Store(true)
 	c.goroutines.Go(func() {
 		err := c.execute(ctx, lock)

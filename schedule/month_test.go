@@ -102,7 +102,7 @@ type month struct {
 	skippedTime time.Duration
 	// aimedFault hits a host on its way to starting a run. Random times rarely fall into those milliseconds.
 	aimedFault atomic.Pointer[func(*host, step, string)]
-	// interrupted maps the name of a record to its writer, if a fault has hit that host just after the write.
+	// interrupted maps the name of a record to its writer, if a fault has hit that host during or just after the write.
 	interrupted sync.Map
 }
 
@@ -208,10 +208,11 @@ func (m *month) aimFault(faults *sync.WaitGroup) {
 	spared := m.running[0]
 	fault := func(h *host, completed step, lockName string) {
 		if h != spared && completed == target && m.aimedFault.Swap(nil) != nil {
-			if completed == wroteRecord {
+			inject(h)
+			// A host that survives the fault still completes a write that it has begun.
+			if completed == wroteRecord || completed == lockedRecord && !h.hasCrashed() {
 				m.interrupted.Store(lockName, h)
 			}
-			inject(h)
 		}
 	}
 	m.aimedFault.Store(&fault)
