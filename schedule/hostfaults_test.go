@@ -226,6 +226,32 @@ func TestRunDoesNotStartWithoutAConfirmedRecord(t *testing.T) {
 	})
 }
 
+// A suspension can cost the lock at any step. This test loses it at each reading of the clock before the start.
+func TestLockIsCheckedAfterTheLastReadingOfTheClock(t *testing.T) {
+	for reading := range int32(5) {
+		simulate(t, 1, func(d *deployment) {
+			var holder atomic.Pointer[host]
+			var readings atomic.Int32
+			d.onFirst(lockedJob, holder.Store)
+			d.job = func(_ context.Context, run schedule.Occurrence) error {
+				holder.Store(nil)
+				return run.Lock.Err()
+			}
+			d.options = []schedule.Option{schedule.WithClock(func() time.Time {
+				time.Sleep(time.Millisecond) // A job that has already been started runs first.
+				if h := holder.Load(); h != nil && readings.Add(1) == reading+1 {
+					redlocktest.Lose(d, h.locker, jobName)
+				}
+				return time.Now()
+			})}
+			d.startHost()
+			d.sleepUntil(90 * time.Second)
+			d.requireRuns(time.Minute, 1)
+			d.requireMessages()
+		})
+	}
+}
+
 func TestRunDoesNotStartWithALostLock(t *testing.T) {
 	simulate(t, 1, func(d *deployment) {
 		d.onFirst(lockedRecord, func(h *host) { redlocktest.Lose(d, h.locker, jobName) })

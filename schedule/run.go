@@ -131,7 +131,7 @@ func (r *runner) loop(ctx context.Context, started time.Time) error {
 	return nil
 }
 
-// pollInterval is well below minHold, or this host could miss a run by a client that writes no records.
+// pollInterval must be much shorter than minHold, or this host could miss a run by a client that writes no records.
 func (r *runner) pollInterval() time.Duration { return min(r.minHold/3, time.Second) }
 
 // headStart returns how long before a due time this host asks to go first. It is random to spread the requests.
