@@ -9,7 +9,7 @@
 // # Guarantees
 //
 // Each due time starts at most once, however late a host is. A host records the due time on the nodes before it starts
-// the job. A run is not repeated if it fails, is cancelled by a shutdown, or its host crashes after recording it.
+// the job. A run is not repeated if it fails, if a shutdown cancels it, or if its host crashes once any node has the record.
 //
 // Runs of a job do not overlap, because each run holds the lock with the job's name. As with any lock, the job must stop
 // when its context is cancelled (see [WithTimeout]), and needs fencing tokens if its host can be suspended.
@@ -29,7 +29,7 @@
 // # Assumptions
 //
 // A record is a [redlock.MinHold] that ends five minutes after the start window, so the hosts' clocks must agree to
-// within four minutes. The nodes must also keep the record: if a majority of them lose it, a host that was suspended or
+// within four minutes. The nodes must also keep the record: if a majority no longer has it, a host that was suspended or
 // disconnected, or whose clock is behind, can repeat the run. A single Redis loses its records when it restarts without
 // persistence, whereas several nodes keep them through a rolling restart. In best-effort mode, a restart within 10 s
 // after a due time can make any host repeat the run. To rule out these cases, store [Occurrence.Due] under a unique key

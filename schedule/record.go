@@ -66,7 +66,7 @@ func (r *record) checkPermission(ctx context.Context) error {
 // write returns nil if a quorum stores this host's record, and ErrHeld if another host was first.
 func (r *record) write(ctx context.Context) error {
 	if r.leftover != "" {
-		// The leftover cannot serve as the record, because only a confirmed hold is copied to restarted nodes.
+		// The leftover cannot serve as the record, because a hold is copied to restarted nodes only if Unlock succeeded.
 		_ = r.locker.Release(ctx, r.name, r.leftover) // If the value remains, TryLock fails.
 		r.leftover = ""
 	}
