@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/prometheus/client_golang v1.25.0
-	github.com/quorumlock/redlock v0.0.0-20270105183631-abdf9a109504
+	github.com/quorumlock/redlock v0.0.0-20270105191554-96754fa7c5fd
 )
 
 require (

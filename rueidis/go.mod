@@ -3,7 +3,7 @@ module github.com/quorumlock/redlock/rueidis
 go 1.26.0
 
 require (
-	github.com/quorumlock/redlock v0.0.0-20270105183631-abdf9a109504
+	github.com/quorumlock/redlock v0.0.0-20270105191554-96754fa7c5fd
 	github.com/redis/rueidis v1.0.79
 )
 
