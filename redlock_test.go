@@ -16,9 +16,10 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/redis/wire"
 	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/multilock"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -209,10 +210,10 @@ func tryLockWhileKilling(
 // action returns.
 func onAcquire(n *redlocktest.Node, point redlocktest.Point, action func()) {
 	n.Tap(func(command redlocktest.Command) redlocktest.Action {
-		op, _, isRecognised := node.Recognise(command.Args())
+		op, _, isRecognised := wire.ValuesInCommand(command.Args())
 		// A new server does not know the script yet. It executes nothing, and the client repeats the request.
 		lacksScript := bytes.HasPrefix(command.Reply(), []byte("-NOSCRIPT"))
-		if isRecognised && op == node.Acquire && command.Point == point && !lacksScript {
+		if isRecognised && op == protocol.OpAcquire && command.Point == point && !lacksScript {
 			action()
 		}
 		return redlocktest.Action{}

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/wire"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
@@ -52,8 +52,8 @@ func openBareSetNX(fleet *redlocktest.Fleet) subject {
 // the receipts with which the library matches replies to commands.
 func openBareScripts(fleet *redlocktest.Fleet) subject {
 	redlockOpener()(fleet).close() // This bootstraps the nodes.
-	acquireSource, _ := wire.ScriptOf(node.Acquire)
-	releaseSource, _ := wire.ScriptOf(node.Release)
+	acquireSource, _ := wire.ScriptOf(protocol.OpAcquire)
+	releaseSource, _ := wire.ScriptOf(protocol.OpRelease)
 	acquire := loadScript(fleet, acquireSource)
 	release := loadScript(fleet, releaseSource)
 	noReceipt := []string{""}
@@ -75,7 +75,7 @@ func openBareScripts(fleet *redlocktest.Fleet) subject {
 			return buf
 		}
 		keys = keys[:0]
-		args = append(args[:0], keyspace.Epoch, keyspace.Counters, "10000", "1", "10000", strconv.Itoa(fleet.Len()), "", string(node.Newcomer))
+		args = append(args[:0], keyspace.Epoch, keyspace.Counters, "10000", "1", "10000", strconv.Itoa(fleet.Len()), "", string(protocol.Newcomer))
 		now := strconv.FormatInt(time.Now().UnixMicro(), 10)
 		for _, c := range batch[n:] {
 			keys = append(keys, c.key)

@@ -15,10 +15,11 @@ import (
 
 	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/multilock"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/redis/wire"
 	_ "github.com/quorumlock/redlock/internal/test/racecrash" // prevents synctest crashes under -race
 )
 
@@ -164,10 +165,10 @@ func (t *fixture) runOnAllNodes(s site, words ...any) {
 }
 
 // onLockRequest calls f before each lock request is sent to a node of the site, with the number of lock values in it.
-func (s site) onLockRequest(f func(op node.Op, values int)) {
+func (s site) onLockRequest(f func(op protocol.Op, values int)) {
 	for _, n := range s.Nodes() {
 		n.Tap(func(c redlocktest.Command) redlocktest.Action {
-			if op, values, ok := node.Recognise(c.Args()); ok && c.Point == redlocktest.BeforeSend {
+			if op, values, ok := wire.ValuesInCommand(c.Args()); ok && c.Point == redlocktest.BeforeSend {
 				f(op, len(values))
 			}
 			return redlocktest.Action{}

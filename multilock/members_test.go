@@ -7,6 +7,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 	"github.com/quorumlock/redlock/redlock"
@@ -17,8 +18,8 @@ type grantingNode struct{}
 
 func (grantingNode) Addr() string { return "granting" }
 
-func (grantingNode) Send(_ node.Request, done func(node.Reply)) {
-	done(node.Reply{Vote: quorum.Granted, Sent: true})
+func (grantingNode) Send(_ protocol.Request, done func(protocol.Reply)) {
+	done(protocol.Reply{Vote: quorum.Granted, Sent: true})
 }
 
 // Unlock can race with the loss of a member. Each case starts from a state in the middle of that race. Every member

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/multilock"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -69,8 +69,8 @@ func TestOneRoundTrip(t *testing.T) {
 		t.mustUnlock(lock)
 		t.assertKeysReleased()
 		var requests atomic.Int64
-		a.onLockRequest(func(op node.Op, values int) {
-			t.assertTrue(op == node.Release || op == node.AcquireAll && values == 100 && requests.Add(1) <= 3,
+		a.onLockRequest(func(op protocol.Op, values int) {
+			t.assertTrue(op == protocol.OpRelease || op == protocol.OpAcquireAll && values == 100 && requests.Add(1) <= 3,
 				"unexpected %v request with %d values", op, values)
 		})
 		lock = t.mustLock(set)
@@ -206,8 +206,8 @@ func TestPermits(t *testing.T) {
 		requireFailsAfter := func(interfere func(), want error) {
 			time.Sleep(2 * time.Second)
 			var requests atomic.Int64
-			a.onLockRequest(func(op node.Op, _ int) {
-				if op != node.Acquire {
+			a.onLockRequest(func(op protocol.Op, _ int) {
+				if op != protocol.OpAcquire {
 					return
 				}
 				request := requests.Add(1)

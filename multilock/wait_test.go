@@ -11,8 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/multilock"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -92,7 +92,7 @@ func TestTotalWaitIsBounded(t *testing.T) {
 func TestMemberFailsInTheMiddle(t *testing.T) {
 	runWithTwoSites(t, func(t *fixture, a, b site) {
 		c := t.addSite()
-		c.onLockRequest(func(op node.Op, _ int) { t.Errorf("site c received a request: %v", op) })
+		c.onLockRequest(func(op protocol.Op, _ int) { t.Errorf("site c received a request: %v", op) })
 		b.Node(0).Kill()
 		b.Node(1).Kill()
 		for i, set := range []*multilock.Set{setOfXAndY(a, b, c), setOfXAndY(b, c, a), setOfXAndY(c, b, a), setOfXAndY(c, a, b)} {

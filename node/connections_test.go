@@ -14,6 +14,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/redis/wire"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 	"github.com/quorumlock/redlock/redlocktest"
@@ -97,11 +99,11 @@ func (c *grantingClient) reply(words []any) any {
 	if words[0] == "info" {
 		return "role:" + c.server.role
 	}
-	command, ok := node.ParseCommand(words)
+	command, ok := wire.ParseCommand(words)
 	if !ok {
 		return []any{} // The handshake asks which commands are missing.
 	}
-	if command.Op == node.Echo {
+	if command.Op == protocol.OpEcho {
 		if c.echoText == "" {
 			c.echoText = command.Requests[0].Next
 		}
@@ -129,10 +131,10 @@ func (c grantingConn) Do(_ context.Context, commands [][]any, results []node.Res
 }
 
 // sendAcquire sends an acquire to the node and waits for the reply.
-func sendAcquire(n node.Node) node.Reply {
-	replies := make(chan node.Reply, 1)
-	request := node.Request{Op: node.Acquire, Key: "key", Value: "value", TTL: time.Second}
-	n.Send(request, func(reply node.Reply) { replies <- reply })
+func sendAcquire(n node.Node) protocol.Reply {
+	replies := make(chan protocol.Reply, 1)
+	request := protocol.Request{Op: protocol.OpAcquire, Key: "key", Value: "value", TTL: time.Second}
+	n.Send(request, func(reply protocol.Reply) { replies <- reply })
 	return <-replies
 }
 
@@ -214,7 +216,7 @@ func TestSubscriptionToAReplacedServerIsNotReportedUp(t *testing.T) {
 		client := newGrantingClient(node.Target{})
 		n := client.newNode(t)
 		var reports atomic.Int32
-		stop, _ := n.Listen("locker", func(node.Message) {}, func(bool) { reports.Add(1) })
+		stop, _ := n.Listen("locker", func(protocol.Message) {}, func(bool) { reports.Add(1) })
 		defer stop()
 		synctest.Wait()
 

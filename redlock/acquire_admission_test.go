@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/test/holders"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/multilock"
@@ -96,7 +97,7 @@ func TestAdmissionLimitAdaptsToSlowNodes(t *testing.T) {
 		var free time.Time
 		c.setLinks(func(state *linkState) {
 			state.timeout = time.Hour // Requests do not time out while the node keeps replying.
-			state.delayFor = func(node.Request) (requestDelay, replyDelay time.Duration) {
+			state.delayFor = func(protocol.Request) (requestDelay, replyDelay time.Duration) {
 				mu.Lock()
 				defer mu.Unlock()
 				free = latestTime([]time.Time{free, time.Now()}).Add(5 * ms)
@@ -130,7 +131,7 @@ func TestRetriesAreThrottledDuringAnOutage(t *testing.T) {
 		waitForCallers := c.startCallers(1000, func(name string) error { return call(c, name) })
 		time.Sleep(5 * sec)
 		asked := func() int {
-			return c.broadcastCount(node.Acquire) + c.broadcastCount(node.AcquireAll) + c.broadcastCount(node.Slots)
+			return c.broadcastCount(protocol.OpAcquire) + c.broadcastCount(protocol.OpAcquireAll) + c.broadcastCount(protocol.OpSlots)
 		}
 		before := asked()
 		time.Sleep(10 * sec)
@@ -235,7 +236,7 @@ type serialNode struct {
 	busyUntil time.Time
 }
 
-func (n *serialNode) Send(req node.Request, done func(node.Reply)) {
+func (n *serialNode) Send(req protocol.Request, done func(protocol.Reply)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	delay := max(time.Until(n.busyUntil), 0) + ms

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/multilock"
 	"github.com/quorumlock/redlock/node"
@@ -111,7 +112,7 @@ func TestFailOnNoQuorumKeepsWaitingForAHeldLock(t *testing.T) {
 		"a dead minority":          func(c *client) { c.setLinks(refuseConnections, node0) },
 		"an unresponsive minority": func(c *client) { c.setLinks(dropRequests, node0) },
 		"lost messages":            func(c *client) { c.setLinks(dropMessages) },
-		"lost polls":               func(c *client) { c.setLinks(dropOp(node.Poll, lostReply)) },
+		"lost polls":               func(c *client) { c.setLinks(dropOp(protocol.OpPoll, lostReply)) },
 	}
 	forEachCase(t, embeddedNodes(3), faults, func(c *client, begin func(*client)) {
 		held := c.newClient().mustTryLockAndSleep()

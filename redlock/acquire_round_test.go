@@ -119,7 +119,7 @@ func TestTryLockWithEverySubsetDown(t *testing.T) {
 	}{
 		"refuses connections": {refuseConnections, 0, 0},
 		"drops requests":      {dropRequests, nodeTimeout, nodeTimeout},
-		"reply lost":          {dropOp(node.Acquire, lostReply), nodeTimeout, nodeTimeout},
+		"reply lost":          {dropOp(protocol.OpAcquire, lostReply), nodeTimeout, nodeTimeout},
 		"faulty":              {temporaryError(errors.New("LOADING")), 0, 10 * ms},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -161,7 +161,7 @@ func TestEachAttemptHasItsOwnValue(t *testing.T) {
 		c.plantForeignLock(sec, node0, node1)
 		c.mustAcquire(blockingLock)
 		values := map[string]bool{}
-		for _, s := range c.sentRequests(node.Acquire, node0) {
+		for _, s := range c.sentRequests(protocol.OpAcquire, node0) {
 			c.assertTrue(!values[s.Value] && len(s.Value) >= protocol.LockerIDLength+27,
 				"value %q is used again, or has less than 160 bits", s.Value)
 			values[s.Value] = true
@@ -192,7 +192,7 @@ func TestCancelAtEveryMillisecond(t *testing.T) {
 	for name, inject := range map[string]func(c *client){
 		"in order":   func(*client) {},
 		"overtaking": func(c *client) { c.setLinks(deliverReleaseFirst, node1, node2, node3, node4) },
-		"no replies": func(c *client) { c.setLinks(dropOp(node.Acquire, lostReply), node0, node2, node4) },
+		"no replies": func(c *client) { c.setLinks(dropOp(protocol.OpAcquire, lostReply), node0, node2, node4) },
 		"overdue":    func(c *client) { c.setLinks(deliverAfterTimeout, node2, node3, node4) },
 		"two hung, one slow": func(c *client) {
 			c.setLinks(dropRequests, node0, node1)
@@ -270,11 +270,11 @@ type zeroNode struct{ releases atomic.Int32 }
 
 func (*zeroNode) Addr() string { return "zero" }
 
-func (n *zeroNode) Send(req node.Request, done func(node.Reply)) {
-	if req.Op == node.Release {
+func (n *zeroNode) Send(req protocol.Request, done func(protocol.Reply)) {
+	if req.Op == protocol.OpRelease {
 		n.releases.Add(1)
 	}
-	done(node.Reply{})
+	done(protocol.Reply{})
 }
 
 func TestZeroReplyIsAnUnknownVote(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/multilock"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
@@ -40,8 +41,8 @@ func TestTieForAPermitThatLooksTakenAfterwards(t *testing.T) {
 		slowReleases := func(state *linkState) {
 			oneWay := state.requestDelay
 			state.reorder = true
-			state.delayFor = func(req node.Request) (requestDelay, replyDelay time.Duration) {
-				if req.Op == node.Release {
+			state.delayFor = func(req protocol.Request) (requestDelay, replyDelay time.Duration) {
+				if req.Op == protocol.OpRelease {
 					return 20 * ms, oneWay
 				}
 				return oneWay, oneWay
@@ -110,7 +111,7 @@ func TestOneOfManyCallsForMultiLocksOrPermitsWins(t *testing.T) {
 		for range 6 {
 			c := f.newClient(withoutObserver)
 			c.setLinks(func(state *linkState) {
-				state.delayFor = func(node.Request) (requestDelay, replyDelay time.Duration) {
+				state.delayFor = func(protocol.Request) (requestDelay, replyDelay time.Duration) {
 					return 8*ms + random.upTo(4*ms), 8*ms + random.upTo(4*ms)
 				}
 			})
@@ -161,7 +162,7 @@ func TestOneOfTenConcurrentTryLocksWins(t *testing.T) {
 		for i := range 10 {
 			c := f.newClient(withoutObserver)
 			c.setLinks(func(state *linkState) {
-				state.delayFor = func(node.Request) (requestDelay, replyDelay time.Duration) {
+				state.delayFor = func(protocol.Request) (requestDelay, replyDelay time.Duration) {
 					return 8*ms + random.upTo(4*ms), 8*ms + random.upTo(4*ms)
 				}
 			})
@@ -277,7 +278,7 @@ func TestTryLockWithoutAVoteLeavesTheTieToItsCompetitors(t *testing.T) {
 		c := newClientInEndlessTie(direct)
 		c.plantForeignLock(defaultTTL, node1)
 		c.assertErrorIs(c.acquireErr(tryLock), redlock.ErrHeld)
-		c.assertEqual("rounds", direct.requestCount(node.Acquire, node1), 1)
+		c.assertEqual("rounds", direct.requestCount(protocol.OpAcquire, node1), 1)
 	})
 }
 
@@ -289,7 +290,7 @@ func TestTryLockWhoseVoteIsLateStaysInATieForFiveRounds(t *testing.T) {
 		direct.setLinks(latency(ms, 3*nodeTimeout), node1)
 		direct.setLinks(func(state *linkState) { state.timeout = sec }, node1)
 		c.assertErrorIs(c.acquireErr(tryLock, redlock.Wait(ms)), redlock.ErrNoQuorum)
-		c.assertEqual("rounds", direct.requestCount(node.Acquire, node1), 5)
+		c.assertEqual("rounds", direct.requestCount(protocol.OpAcquire, node1), 5)
 	})
 }
 
@@ -301,7 +302,7 @@ func TestContendedTryLockWithoutQuorumRetriesOnceWithinItsWait(t *testing.T) {
 			c := newClientInEndlessTie(direct)
 			direct.setLinks(dropRequests, node1)
 			c.assertErrorIs(c.acquireErr(tryLock, redlock.Wait(wait)), redlock.ErrNoQuorum)
-			c.assertEqual("rounds", direct.requestCount(node.Acquire, node1), rounds)
+			c.assertEqual("rounds", direct.requestCount(protocol.OpAcquire, node1), rounds)
 		})
 	}
 }
@@ -320,7 +321,7 @@ func TestTryLockOnAHeldLockCostsOneRoundTrip(t *testing.T) {
 		b.resetStopwatch()
 		b.assertErrorIs(errOf(r.second(b, "job")), redlock.ErrHeld)
 		b.assertElapsed(time.Duration(1+r.uncontendedRounds) * 4 * ms)
-		requests := b.broadcastCount(node.Acquire) + b.broadcastCount(node.AcquireAll) + b.broadcastCount(node.Slots)
+		requests := b.broadcastCount(protocol.OpAcquire) + b.broadcastCount(protocol.OpAcquireAll) + b.broadcastCount(protocol.OpSlots)
 		b.assertEqual("requests", requests, 1+r.uncontendedRounds)
 		a.assertNoError(held.Unlock(background))
 	})
@@ -404,9 +405,9 @@ func TestTryLockCancelledInATieDoesNotRetry(t *testing.T) {
 		for i, competitor := range []string{"a", "a", "b", "b"} {
 			c.servers[i+1].put("x", competitor, defaultTTL)
 		}
-		c.setLinks(dropOp(node.Release, lostReply), node0)
+		c.setLinks(dropOp(protocol.OpRelease, lostReply), node0)
 		c.assertErrorIs(errOf(tryLock(c, c.ctxWithTimeout(100*ms))), context.DeadlineExceeded, redlock.ErrNoQuorum)
 		c.assertElapsed(100 * ms)
-		c.assertEqual("rounds", c.broadcastCount(node.Acquire), 1)
+		c.assertEqual("rounds", c.broadcastCount(protocol.OpAcquire), 1)
 	})
 }

@@ -188,12 +188,12 @@ func TestReplacedShardDoesNotStayDown(t *testing.T) {
 
 func TestFlushRepeatsTheReleasesOfAShard(t *testing.T) {
 	onTwoShards(t, func(t *testing.T, s *ringFixture) {
-		n := node.New(s.ring, node.Options{Timeout: time.Second, Rules: node.Rules{BestEffort: true}})
+		n := node.New(s.ring, node.Options{Timeout: time.Second, Rules: protocol.Rules{BestEffort: true}})
 		defer n.Close()
 		s.a.Cut()
-		replied := make(chan node.Reply, 1)
+		replied := make(chan protocol.Reply, 1)
 		release := protocol.Release{Key: "a", Value: "v", RepeatFor: time.Minute}
-		n.Send(release.Request(), func(reply node.Reply) { replied <- reply })
+		n.Send(release.Request(), func(reply protocol.Reply) { replied <- reply })
 		<-replied
 		if !n.HasPendingReleases() {
 			t.Fatal("an unanswered release is not pending")

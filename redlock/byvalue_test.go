@@ -8,7 +8,6 @@ import (
 
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 )
 
@@ -135,7 +134,7 @@ func TestStoredValueAndACancelledContext(t *testing.T) {
 	modelNodes(3).run(t, func(c *client) {
 		value := c.mustAcquireAndDetach(tryLock)
 		c.assertErrorIs(errOf(c.Extend(ctxCanceledAfter(0), "x", value, defaultTTL)), context.Canceled, errCustom)
-		c.assertEqual("extensions", c.broadcastCount(node.Extend), 0)
+		c.assertEqual("extensions", c.broadcastCount(protocol.OpExtend), 0)
 		c.assertNoError(c.Release(ctxCanceledAfter(0), "x", value))
 		c.assertNoOwnKeys()
 	})

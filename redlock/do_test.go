@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/multilock"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 )
 
@@ -80,7 +80,7 @@ func TestDo(t *testing.T) {
 			}))
 		}()
 		c.healAndAssertClean()
-		c.assertEqual("releases", c.broadcastCount(node.Release), 1)
+		c.assertEqual("releases", c.broadcastCount(protocol.OpRelease), 1)
 	})
 }
 

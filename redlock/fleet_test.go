@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
@@ -210,7 +211,7 @@ func TestPartialBootstrapCanBeRetried(t *testing.T) {
 		"after half a MaxTTL":   func(*client) { time.Sleep(defaultTTL / 2) },
 		"after a node was lost": func(c *client) { c.assertNoError(c.embedded.Node(2).RestartEmpty()) },
 	}, func(c *client, invalidate func(*client)) {
-		c.setLinks(dropOp(node.Vouch, lostRequest), node2)
+		c.setLinks(dropOp(protocol.OpVouch, lostRequest), node2)
 		c.assertErrorIs(c.Bootstrap(background), redlock.ErrNoQuorum)
 		c.setLinks(healthy)
 		if invalidate != nil {
@@ -279,9 +280,9 @@ func TestGrantOfALongerTTLRaisesTheKnownMaxTTL(t *testing.T) {
 		c.assertNoError(errOf(c.newDirectClient().SetMaxTTL(background, 2*defaultTTL)))
 		c.assertEqual("MaxTTL before the grant", first.MaxTTL(), defaultTTL)
 
-		replies := make(chan node.Reply, 1)
-		request := node.Request{Op: node.Acquire, Key: "x", Value: foreignValue, TTL: 2 * defaultTTL, Token: 1}
-		first.Send(request, func(reply node.Reply) { replies <- reply })
+		replies := make(chan protocol.Reply, 1)
+		request := protocol.Request{Op: protocol.OpAcquire, Key: "x", Value: foreignValue, TTL: 2 * defaultTTL, Token: 1}
+		first.Send(request, func(reply protocol.Reply) { replies <- reply })
 		c.assertEqual("vote", (<-replies).Vote, quorum.Granted)
 		time.Sleep(10 * ms) // This is enough to send the script and get its reply.
 		c.assertEqual("MaxTTL after the grant", first.MaxTTL(), 2*defaultTTL)

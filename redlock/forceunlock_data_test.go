@@ -138,15 +138,15 @@ func TestForceUnlockDeletesNothingOnANodeThatCannotBeRead(t *testing.T) {
 		c.assertNoError(err)
 		defer locker.Close()
 		c.assertTrue(locker.ForceUnlock(background, "x") != nil, "ForceUnlock reported success")
-		c.assertEqual("deletions", c.requestCount(node.Force), 0)
+		c.assertEqual("deletions", c.requestCount(protocol.OpForce), 0)
 	})
 }
 
 type nodeWithoutInspect struct{ node.Node }
 
-func (n nodeWithoutInspect) Send(req node.Request, done func(node.Reply)) {
-	if req.Op == node.Inspect {
-		done(node.Reply{Err: errCustom, Permanent: true})
+func (n nodeWithoutInspect) Send(req protocol.Request, done func(protocol.Reply)) {
+	if req.Op == protocol.OpInspect {
+		done(protocol.Reply{Err: errCustom, Permanent: true})
 		return
 	}
 	n.Node.Send(req, done)

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/redlock"
 )
 
@@ -24,14 +24,14 @@ func TestLateForceUnlockSparesLaterHolders(t *testing.T) {
 	}, func(c *client, row row) {
 		earlier := c.mustAcquire(row.acquire)
 		operator := c.newClient()
-		operator.setLinks(dropOp(node.Force, lostRequest))
+		operator.setLinks(dropOp(protocol.OpForce, lostRequest))
 		c.assertErrorIs(operator.ForceUnlock(background, "x"), redlock.ErrNoQuorum)
 		if !row.stays {
 			c.unlock(earlier)
 		}
 		later := c.mustAcquire(row.acquire)
 		for _, n := range operator.links {
-			n.backend.Send(*operator.sentRequests(node.Force)[0].Request, func(node.Reply) {})
+			n.backend.Send(*operator.sentRequests(protocol.OpForce)[0].Request, func(protocol.Reply) {})
 		}
 		time.Sleep(100 * ms)
 		c.assertNoError(later.Extend(background))
@@ -214,10 +214,10 @@ func TestSemaphoreForceUnlockReadsAllSlotsBeforeItDeletesAny(t *testing.T) {
 			c.mustAcquire(tryAcquirePermit(permits))
 		}
 		c.assertNoError(c.Semaphore("x", permits).ForceUnlock(background))
-		lastRead := slices.Max(c.sendTimes(c.sentRequests(node.Inspect)))
-		firstDeletion := slices.Min(c.sendTimes(c.sentRequests(node.Force)))
+		lastRead := slices.Max(c.sendTimes(c.sentRequests(protocol.OpInspect)))
+		firstDeletion := slices.Min(c.sendTimes(c.sentRequests(protocol.OpForce)))
 		c.assertTrue(lastRead < firstDeletion, "a slot was read at %v, after a deletion at %v", lastRead, firstDeletion)
-		c.assertEqual("deletions", c.requestCount(node.Force), permits)
+		c.assertEqual("deletions", c.requestCount(protocol.OpForce), permits)
 	})
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/locker/settings"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 )
@@ -55,7 +56,7 @@ func (f *fleet) newClient(opts ...redlock.Option) *client {
 		for _, own := range f.embedded.Clients() {
 			r := node.New(own, node.Options{
 				Timeout: nodeTimeout,
-				Rules:   node.Rules{Guard: true, MaxTTL: defaultTTL, N: len(f.servers), Fencing: true},
+				Rules:   protocol.Rules{Guard: true, MaxTTL: defaultTTL, N: len(f.servers), Fencing: true},
 			})
 			f.Cleanup(r.Close)
 			c.links = append(c.links, newLink(r, 0))
@@ -303,17 +304,17 @@ func (c *client) requestsMatching(match func(sentRequest) bool, indexes ...int) 
 	return found
 }
 
-func (c *client) sentRequests(op node.Op, indexes ...int) []sentRequest {
+func (c *client) sentRequests(op protocol.Op, indexes ...int) []sentRequest {
 	return c.requestsMatching(func(s sentRequest) bool { return s.Op == op }, indexes...)
 }
 
 // requestCount returns the total number of op requests that were sent to the given nodes.
-func (c *client) requestCount(op node.Op, indexes ...int) int {
+func (c *client) requestCount(op protocol.Op, indexes ...int) int {
 	return len(c.sentRequests(op, indexes...))
 }
 
 // broadcastCount counts the op requests to the first node, so that a request to all nodes counts once.
-func (c *client) broadcastCount(op node.Op) int { return c.requestCount(op, node0) }
+func (c *client) broadcastCount(op protocol.Op) int { return c.requestCount(op, node0) }
 
 func (c *client) totalRequests() int {
 	return len(c.requestsMatching(func(sentRequest) bool { return true }))
@@ -328,10 +329,10 @@ func (c *client) sendTimes(requests []sentRequest) (at []time.Duration) {
 }
 
 func (c *client) roundTimes() []time.Duration {
-	return c.sendTimes(c.sentRequests(node.Acquire, node0))
+	return c.sendTimes(c.sentRequests(protocol.OpAcquire, node0))
 }
 func (c *client) renewalTimes() []time.Duration {
-	return c.sendTimes(c.sentRequests(node.Extend, node0))
+	return c.sendTimes(c.sentRequests(protocol.OpExtend, node0))
 }
 func (c *client) repairTimes(indexes ...int) []time.Duration {
 	return c.sendTimes(c.requestsMatching(func(s sentRequest) bool { return s.Repair }, indexes...))

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/locker/bootclock"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
@@ -49,9 +50,9 @@ type activeFaults struct {
 	unsubscribeDelay     time.Duration // The end of a subscription is reported this late.
 
 	// These optional hooks decide what happens to each request or Pub/Sub message.
-	lossFor   func(node.Request) packetLoss
-	delayFor  func(node.Request) (requestDelay, replyDelay time.Duration)
-	onMessage func(m node.Message, deliver func())
+	lossFor   func(protocol.Request) packetLoss
+	delayFor  func(protocol.Request) (requestDelay, replyDelay time.Duration)
+	onMessage func(m protocol.Message, deliver func())
 }
 
 // linkFault changes the state of a link. Tests apply it with client.setLinks.
@@ -60,11 +61,11 @@ type linkFault = func(state *linkState)
 func healthy(state *linkState)           { state.activeFaults = activeFaults{} }
 func refuseConnections(state *linkState) { state.refusesConnections = true }
 func dropRequests(state *linkState)      { state.dropsRequests = true }
-func dropMessages(state *linkState)      { state.onMessage = func(node.Message, func()) {} }
+func dropMessages(state *linkState)      { state.onMessage = func(protocol.Message, func()) {} }
 
 // dropReplies lets the server execute each request, but drops the reply.
 func dropReplies(state *linkState) {
-	state.lossFor = func(node.Request) packetLoss { return lostReply }
+	state.lossFor = func(protocol.Request) packetLoss { return lostReply }
 }
 
 // deliverAfterTimeout makes requests time out after 20 ms and reach the server after 60 ms.
@@ -75,8 +76,8 @@ func deliverAfterTimeout(state *linkState) {
 // deliverReleaseFirst lets a release overtake its acquire, which takes 40 ms to arrive.
 func deliverReleaseFirst(state *linkState) {
 	state.reorder = true
-	state.delayFor = func(req node.Request) (requestDelay, replyDelay time.Duration) {
-		if req.Op == node.Acquire {
+	state.delayFor = func(req protocol.Request) (requestDelay, replyDelay time.Duration) {
+		if req.Op == protocol.OpAcquire {
 			return 40 * ms, 3 * ms
 		}
 		return ms, ms
@@ -93,22 +94,22 @@ func temporaryError(err error) linkFault  { return func(state *linkState) { stat
 func permanentError(err error) linkFault {
 	return func(state *linkState) { state.serverErr, state.permanent = err, true }
 }
-func interceptMessages(post func(node.Message, func())) linkFault {
+func interceptMessages(post func(protocol.Message, func())) linkFault {
 	return func(state *linkState) { state.onMessage = post }
 }
 
 // dropMessagesOfKind loses the messages of one kind.
-func dropMessagesOfKind(kind node.MessageKind) linkFault {
-	return interceptMessages(func(m node.Message, deliver func()) {
+func dropMessagesOfKind(kind protocol.MessageKind) linkFault {
+	return interceptMessages(func(m protocol.Message, deliver func()) {
 		if m.Kind != kind {
 			deliver()
 		}
 	})
 }
 
-func dropOp(op node.Op, loss packetLoss) linkFault {
+func dropOp(op protocol.Op, loss packetLoss) linkFault {
 	return func(state *linkState) {
-		state.lossFor = func(req node.Request) packetLoss { return map[node.Op]packetLoss{op: loss}[req.Op] }
+		state.lossFor = func(req protocol.Request) packetLoss { return map[protocol.Op]packetLoss{op: loss}[req.Op] }
 	}
 }
 
@@ -118,7 +119,7 @@ type messageBuffer struct {
 	deliveries []func()
 }
 
-func (b *messageBuffer) add(_ node.Message, deliver func()) {
+func (b *messageBuffer) add(_ protocol.Message, deliver func()) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.deliveries = append(b.deliveries, deliver)
@@ -153,7 +154,7 @@ type link struct {
 
 // sentRequest is a request that the Locker has sent.
 type sentRequest struct {
-	*node.Request
+	*protocol.Request
 	at time.Time
 }
 
@@ -186,11 +187,11 @@ func (l *link) shiftTimestamp(micros uint64) uint64 {
 	return micros + uint64((state.clockOffset + state.suspended).Microseconds())
 }
 
-func (l *link) Send(req node.Request, done func(node.Reply)) {
+func (l *link) Send(req protocol.Request, done func(protocol.Reply)) {
 	l.mu.Lock()
 	state, pause := l.state, l.state.sendBlocksFor
 	l.requests = append(l.requests, sentRequest{new(req), time.Now()})
-	if req.Op == node.Release {
+	if req.Op == protocol.OpRelease {
 		l.released[req.Value], pause = req.Other, state.releaseBlocksFor
 	}
 	l.mu.Unlock()
@@ -204,8 +205,8 @@ func (l *link) Send(req node.Request, done func(node.Reply)) {
 		l.retryRelease(req, time.Now())
 	}
 	switch {
-	case state.refusesConnections, state.withdrawAcquireAfter > 0 && req.Op == node.Acquire:
-		runAfter(state.withdrawAcquireAfter, func() { done(node.Reply{Vote: quorum.Unknown, Err: errDown}) })
+	case state.refusesConnections, state.withdrawAcquireAfter > 0 && req.Op == protocol.OpAcquire:
+		runAfter(state.withdrawAcquireAfter, func() { done(protocol.Reply{Vote: quorum.Unknown, Err: errDown}) })
 	default:
 		l.roundTrip(req, done, state)
 	}
@@ -213,7 +214,7 @@ func (l *link) Send(req node.Request, done func(node.Reply)) {
 }
 
 // roundTrip delivers a request and its reply, subject to the delays and losses in state.
-func (l *link) roundTrip(req node.Request, done func(node.Reply), state linkState) {
+func (l *link) roundTrip(req protocol.Request, done func(protocol.Reply), state linkState) {
 	requestDelay := state.requestDelay
 	replyDelay := state.replyDelay
 	loss := delivered
@@ -224,7 +225,7 @@ func (l *link) roundTrip(req node.Request, done func(node.Reply), state linkStat
 	if state.lossFor != nil {
 		loss = state.lossFor(req)
 	}
-	giveUp := func() { done(node.Reply{Vote: quorum.Unknown, Sent: true, Err: errTimeout}) }
+	giveUp := func() { done(protocol.Reply{Vote: quorum.Unknown, Sent: true, Err: errTimeout}) }
 	if state.dropsRequests || loss == lostRequest {
 		runAfter(timeout, func() {
 			l.retryRelease(req, time.Now())
@@ -238,7 +239,7 @@ func (l *link) roundTrip(req node.Request, done func(node.Reply), state linkStat
 		runAfter(timeout, giveUp)
 	}
 	runAfter(trip, func() {
-		l.execute(req, state, trip > timeout, func(r node.Reply) {
+		l.execute(req, state, trip > timeout, func(r protocol.Reply) {
 			r.Now = l.shiftTimestamp(r.Now)
 			for i := range r.QueueEntries {
 				r.QueueEntries[i].Ticket += uint64(state.suspended.Microseconds())
@@ -268,41 +269,41 @@ func (l *link) scheduleArrival(requestDelay time.Duration, reorder bool) time.Du
 
 // execute passes a request to the server. If the request has timed out and was overtaken by its release, the release is
 // retried, as a real node would do.
-func (l *link) execute(req node.Request, state linkState, timedOut bool, done func(node.Reply)) {
+func (l *link) execute(req protocol.Request, state linkState, timedOut bool, done func(protocol.Reply)) {
 	l.mu.Lock()
 	l.pending--
 	other, released := l.released[req.Value]
 	l.mu.Unlock()
 	if state.serverErr != nil {
-		done(node.Reply{Vote: quorum.Unknown, Sent: true, Err: state.serverErr, Permanent: state.permanent})
+		done(protocol.Reply{Vote: quorum.Unknown, Sent: true, Err: state.serverErr, Permanent: state.permanent})
 		return
 	}
 	l.backend.Send(req, done)
-	if timedOut && released && (req.Op == node.Acquire || req.Op == node.Resume || req.Repair) {
-		req.Op, req.Other = node.Release, other
+	if timedOut && released && (req.Op == protocol.OpAcquire || req.Op == protocol.OpResume || req.Repair) {
+		req.Op, req.Other = protocol.OpRelease, other
 		l.retryRelease(req, time.Now())
 	}
 }
 
 // retryRelease repeats a release until the server answers, for as long as the key may live.
-func (l *link) retryRelease(req node.Request, since time.Time) {
-	if req.Op != node.Release || l.redis != nil {
+func (l *link) retryRelease(req protocol.Request, since time.Time) {
+	if req.Op != protocol.OpRelease || l.redis != nil {
 		return
 	}
 	time.AfterFunc(250*ms, func() {
 		if state := l.currentState(); !state.refusesConnections && !state.dropsRequests && state.serverErr == nil {
-			l.backend.Send(req, func(node.Reply) {})
+			l.backend.Send(req, func(protocol.Reply) {})
 		} else if time.Since(since) < req.TTL {
 			l.retryRelease(req, since)
 		}
 	})
 }
 
-func (l *link) Listen(id string, onMessage func(node.Message), up func(bool)) (func(), bool) {
+func (l *link) Listen(id string, onMessage func(protocol.Message), up func(bool)) (func(), bool) {
 	if l.redis == nil {
 		return nil, false
 	}
-	stop, ok := l.redis.Listen(id, func(m node.Message) {
+	stop, ok := l.redis.Listen(id, func(m protocol.Message) {
 		m.At = l.shiftTimestamp(m.At)
 		if m.Rival > 0 {
 			m.Rival += uint64(l.currentState().suspended.Microseconds())
@@ -343,17 +344,17 @@ func runAfter(d time.Duration, f func()) {
 // replyEditor is a node that lets a test change each reply before the Locker sees it.
 type replyEditor struct {
 	node.Node
-	edit func(node.Request, *node.Reply)
+	edit func(protocol.Request, *protocol.Reply)
 }
 
-func (e replyEditor) Send(req node.Request, done func(node.Reply)) {
-	e.Node.Send(req, func(reply node.Reply) {
+func (e replyEditor) Send(req protocol.Request, done func(protocol.Reply)) {
+	e.Node.Send(req, func(reply protocol.Reply) {
 		e.edit(req, &reply)
 		done(reply)
 	})
 }
 
 // withEditedReplies returns a Locker on the links of c whose replies all pass through edit.
-func (c *client) withEditedReplies(edit func(node.Request, *node.Reply)) *client {
+func (c *client) withEditedReplies(edit func(protocol.Request, *protocol.Reply)) *client {
 	return c.withWrappedLinks(func(_ int, n *link) node.Node { return replyEditor{Node: n, edit: edit} })
 }

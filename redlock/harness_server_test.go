@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/protocol"
 	wireformat "github.com/quorumlock/redlock/internal/redis/wire"
 	"github.com/quorumlock/redlock/internal/test/model"
 	"github.com/quorumlock/redlock/node"
@@ -64,7 +65,7 @@ type modelServer struct {
 }
 
 // modelRules leave the length of a quarantine to the test.
-var modelRules = node.Rules{Guard: true, Fencing: true, MaxTTL: 1000 * time.Hour, N: 1}
+var modelRules = protocol.Rules{Guard: true, Fencing: true, MaxTTL: 1000 * time.Hour, N: 1}
 
 func newModelServer(i int) *modelServer {
 	m := &modelServer{number: i + 1, createdAt: time.Now(), subscribers: map[string]chan string{}}
@@ -86,8 +87,8 @@ func (m *modelServer) locked() (unlock func()) {
 
 func (m *modelServer) Addr() string { return fmt.Sprintf("node%d:6379", m.number) }
 
-func (m *modelServer) Send(req node.Request, done func(node.Reply)) {
-	if req.Op == node.Settle {
+func (m *modelServer) Send(req protocol.Request, done func(protocol.Reply)) {
+	if req.Op == protocol.OpCatchUp {
 		req.TTL = 0 // See modelRules.
 	}
 	m.mu.Lock()
@@ -97,7 +98,7 @@ func (m *modelServer) Send(req node.Request, done func(node.Reply)) {
 }
 
 func (m *modelServer) bootstrap() {
-	m.Send(node.Request{Op: node.Vouch, Other: m.Identity}, func(node.Reply) {})
+	m.Send(protocol.Request{Op: protocol.OpVouch, Other: m.Identity}, func(protocol.Reply) {})
 }
 
 // restartEmpty restarts the server without its data.
@@ -207,7 +208,7 @@ func (c *modelConn) Do(ctx context.Context, commands [][]any, results []node.Res
 
 // execute runs a command as a server that has all scripts cached, so that every request takes one round trip.
 func (m *modelServer) execute(words []any) node.Result {
-	c, ok := node.ParseCommand(words)
+	c, ok := wireformat.ParseCommand(words)
 	if !ok {
 		return m.Server.Do(words)
 	}

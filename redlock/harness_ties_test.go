@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/multilock"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
@@ -137,14 +138,14 @@ type alwaysContested struct {
 	competitors *atomic.Int64
 }
 
-func (n alwaysContested) Send(req node.Request, done func(node.Reply)) {
-	isRound := req.Op == node.Acquire || req.Op == node.AcquireAll
+func (n alwaysContested) Send(req protocol.Request, done func(protocol.Reply)) {
+	isRound := req.Op == protocol.OpAcquire || req.Op == protocol.OpAcquireAll
 	if !isRound || keyspace.IsProbeName(req.Key) {
 		n.Node.Send(req, done)
 		return
 	}
-	refusal := node.Reply{Vote: quorum.Refused, Sent: true, Holder: fmt.Sprint("rival", n.competitors.Add(1)), Left: defaultTTL}
-	if req.Op == node.AcquireAll {
+	refusal := protocol.Reply{Vote: quorum.Refused, Sent: true, Holder: fmt.Sprint("rival", n.competitors.Add(1)), Left: defaultTTL}
+	if req.Op == protocol.OpAcquireAll {
 		refusal.Key = req.All[0].Key
 	}
 	runAfter(ms, func() { done(refusal) })

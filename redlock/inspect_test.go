@@ -13,7 +13,6 @@ import (
 
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -120,7 +119,7 @@ func TestList(t *testing.T) {
 		c.mustLock(c.newClient().Lock(background, "elsewhere"))
 		c.assertEqual("all", list(""), "[r* true 1 ra true 0 x true 0 me x:{x}:permit:0 true 0]")
 		c.assertEqual("by prefix", list("r*"), "[r* true 1]")
-		c.setLinks(dropOp(node.Inspect, lostRequest), node0, node1)
+		c.setLinks(dropOp(protocol.OpInspect, lostRequest), node0, node1)
 		c.assertEqual("if the majority fails after the scan", list("ra", redlock.ErrNoQuorum), "[ra false 0]")
 		c.setLinks(healthy)
 		c.setLinks(refuseConnections, node0)

@@ -12,7 +12,6 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/broadcast"
 	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -76,7 +75,7 @@ func (s State) certainlyFree() bool {
 func scanNames(ctx context.Context, group *broadcast.Group, prefix string) ([]string, error) {
 	keys := group.Settings.Keys
 	scan := protocol.Scan{Pattern: keys.Pattern(prefix)}.Request()
-	t, err := group.GatherPages(ctx, func(int) node.Request { return scan })
+	t, err := group.GatherPages(ctx, func(int) protocol.Request { return scan })
 	// If Close or the end of ctx has made the requests fail, no node is to blame.
 	err = cmp.Or(err, group.CheckOpen(ctx))
 	if err != nil {

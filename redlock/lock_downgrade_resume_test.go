@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/redlock"
 )
 
@@ -126,7 +126,7 @@ func TestDowngradeWithoutQuorum(t *testing.T) {
 			defer c.healAndAssertClean()
 			lock := c.mustTryLockAndSleep()
 			for i, loss := range losses {
-				c.setLinks(dropOp(node.Resume, loss), i)
+				c.setLinks(dropOp(protocol.OpResume, loss), i)
 			}
 			err := lock.Downgrade(background)
 			if slices.Sorted(slices.Values(losses))[1] == delivered {

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/multilock"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 )
 
@@ -53,7 +53,7 @@ func TestReentrantConcurrently(t *testing.T) {
 			}
 			return nil
 		})()
-		c.assertEqual("releases", c.requestCount(node.Release), 0)
+		c.assertEqual("releases", c.requestCount(protocol.OpRelease), 0)
 		c.unlockAndAssertClean(outer)
 	})
 }

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/multilock"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 )
 
@@ -68,9 +68,9 @@ func TestWaitersForShortLeasesTakeTurns(t *testing.T) {
 func TestWaiterForAShortLeaseDoesNotFloodTheNodes(t *testing.T) {
 	embeddedNodes(3).run(t, func(c *client) {
 		_, held, pending := c.enqueueBehindHolder(redlock.Lease(20 * ms))
-		before := c.broadcastCount(node.Poll)
+		before := c.broadcastCount(protocol.OpPoll)
 		time.Sleep(sec)
-		c.assertTrue(c.broadcastCount(node.Poll)-before <= 20, "%d polls in a second", c.broadcastCount(node.Poll)-before)
+		c.assertTrue(c.broadcastCount(protocol.OpPoll)-before <= 20, "%d polls in a second", c.broadcastCount(protocol.OpPoll)-before)
 		lock := pending.mustAcquireAfterUnlock(held)
 		c.assertElapsedBetween(0, 15*ms)
 		c.assertTokensIncrease(held, lock)

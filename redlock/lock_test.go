@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/redlock"
 )
 
@@ -119,9 +119,9 @@ func TestLostLockIsReleasedByItsLastHandle(t *testing.T) {
 		c.deleteKey("x", node0, node1)
 		c.assertErrorIs(inner.Extend(background), redlock.ErrLost)
 		c.assertErrorIs(inner.Unlock(background), redlock.ErrLost)
-		c.assertEqual("releases", c.requestCount(node.Release), 0)
+		c.assertEqual("releases", c.requestCount(protocol.OpRelease), 0)
 		c.assertErrorIs(outer.Unlock(background), redlock.ErrLost)
-		c.assertEqual("releases", c.requestCount(node.Release), 3)
+		c.assertEqual("releases", c.requestCount(protocol.OpRelease), 3)
 	})
 }
 
@@ -139,7 +139,7 @@ func TestLockIsLostAfterLongSuspension(t *testing.T) {
 				c.sleepUntil(defaultTTL) // A lease leaves its keys, and these nodes have not counted the suspension.
 			}
 			c.healAndAssertClean()
-			c.assertEqual("extensions", c.requestCount(node.Extend), 0)
+			c.assertEqual("extensions", c.requestCount(protocol.OpExtend), 0)
 		})
 		forEachCase(t, modelNodes(3), map[string]func(c *client, ctx context.Context){
 			"the ctx of Do": func(c *client, ctx context.Context) { c.assertErrorIs(ctx.Err(), context.Canceled) },
@@ -155,7 +155,7 @@ func TestLockIsLostAfterLongSuspension(t *testing.T) {
 				check(c, ctx)
 				return nil
 			}, opt), redlock.ErrLost)
-			c.assertEqual("extensions", c.requestCount(node.Extend), 0)
+			c.assertEqual("extensions", c.requestCount(protocol.OpExtend), 0)
 		})
 	}
 }

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/multilock"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -190,7 +190,7 @@ func TestCloseKeepsTheKeysOfALostLock(t *testing.T) {
 		lock := loseLock(c)
 		c.assertNoError(c.Close())
 		c.assertErrorIs(lock.Unlock(background), redlock.ErrLost)
-		c.assertEqual("releases", c.requestCount(node.Release), 0)
+		c.assertEqual("releases", c.requestCount(protocol.OpRelease), 0)
 	})
 	modelNodes(3).subtest(t, "of a multi-lock", func(c *client) {
 		set, err := multilock.New(c.Locker, "x", "y").TryLock(background, redlock.Lease(defaultTTL))

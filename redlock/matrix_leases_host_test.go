@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/redis/wire"
 	"github.com/quorumlock/redlock/node"
 )
 
@@ -53,7 +54,7 @@ func (h *clientHost) recordValues(m *modelServer, commands [][]any) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, words := range commands {
-		command, _ := node.ParseCommand(words)
+		command, _ := wire.ParseCommand(words)
 		for _, req := range command.Requests {
 			if !protocol.MaySetKey(&req) && !protocol.IsExtension(req.Op) {
 				continue

@@ -11,6 +11,7 @@ import (
 	"time"
 	"weak"
 
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/test/racecrash"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/node"
@@ -24,8 +25,8 @@ type instantNode struct{}
 
 func (instantNode) Addr() string { return "instant" }
 
-func (instantNode) Send(req node.Request, done func(node.Reply)) {
-	done(node.Reply{Vote: quorum.Granted, Sent: true, Token: req.Token})
+func (instantNode) Send(req protocol.Request, done func(protocol.Reply)) {
+	done(protocol.Reply{Vote: quorum.Granted, Sent: true, Token: req.Token})
 }
 
 // The limit covers the layers above the transport. Two of the allocations are closures that only custom nodes need.

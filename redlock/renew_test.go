@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
@@ -44,7 +45,7 @@ func TestRenewal(t *testing.T) {
 			c.sleepUntil(10 * time.Minute)
 			c.assertNoError(errors.Join(lock.Err(), lock.Context().Err()))
 			for i := range 5 {
-				c.assertEqual("renewals", c.sendTimes(c.sentRequests(node.Extend, i)), want)
+				c.assertEqual("renewals", c.sendTimes(c.sentRequests(protocol.OpExtend, i)), want)
 			}
 			c.assertValidUntil(lock, want[len(want)-1]+defaultValidity)
 			c.assertTrue(len(c.nodesWithValue(lock.Value())) >= 3, "on %v", c.nodesWithValue(lock.Value()))
@@ -138,7 +139,7 @@ func TestManyLocks(t *testing.T) {
 			c.sleepUntil(at)
 			c.assertTrue(runtime.NumGoroutine()-before < 100, "%d goroutines more", runtime.NumGoroutine()-before)
 		}
-		c.assertEqual("locks and renewals", []int{c.HeldLockCount(), c.requestCount(node.Extend)}, []int{n, 5 * n})
+		c.assertEqual("locks and renewals", []int{c.HeldLockCount(), c.requestCount(protocol.OpExtend)}, []int{n, 5 * n})
 		c.unlockWhenCancelled()
 		c.assertNoError(c.Close())
 		c.assertNoOwnKeys()
@@ -212,7 +213,7 @@ func TestExtendWithKeyMissingOnEverySubset(t *testing.T) {
 				time.Sleep(time.Until(until) - ms) // The application may have read Until.
 				c.assertEqual("nodes", c.nodesWithValue(lock.Value()), kept)
 			}
-			c.assertEqual("extensions", c.requestCount(node.Extend), len(c.links))
+			c.assertEqual("extensions", c.requestCount(protocol.OpExtend), len(c.links))
 			c.healAndAssertClean()
 			c.assertTrue(!taken || len(c.nodesWithValue(foreignValue)) == len(gone), "a foreign key was deleted")
 		})
@@ -260,7 +261,7 @@ func TestDetachRacesWithRenewal(t *testing.T) {
 		forEachMomentOfRenewal(t, 3, func(c *client) { c.setLinks(blockSend(stall)) }, func(c *client, lock *redlock.Lock) {
 			value := c.mustDetach(lock)
 			time.Sleep(sec)
-			c.assertEqual("nodes and releases", []int{len(c.nodesWithValue(value)), c.requestCount(node.Release)}, "[5 0]")
+			c.assertEqual("nodes and releases", []int{len(c.nodesWithValue(value)), c.requestCount(protocol.OpRelease)}, "[5 0]")
 		})
 	}
 }
@@ -313,16 +314,16 @@ func TestSubscriptionBeyondTheMajorityCausesNoRenewal(t *testing.T) {
 func TestRevocationOfManyLocks(t *testing.T) {
 	embeddedNodes(1, redlock.WithRevocation()).run(t, func(c *client) {
 		c.mustLockMany(512, redlock.Lease(defaultTTL))
-		before := c.broadcastCount(node.Extend)
+		before := c.broadcastCount(protocol.OpExtend)
 		c.resetStopwatch()
 		c.links[0].reportSubscribed(false)
 		c.links[0].reportSubscribed(true)
 		c.sleepUntil(1)
 		// The sizes of the bundles vary, because the timer fires while the locks are still being scheduled.
-		early := c.broadcastCount(node.Extend) - before
+		early := c.broadcastCount(protocol.OpExtend) - before
 		c.assertTrue(early >= 256 && early < 512, "%d renewals before the first answer", early)
 		c.sleepUntil(100 * ms)
-		c.assertEqual("renewals", c.broadcastCount(node.Extend)-before, 512)
+		c.assertEqual("renewals", c.broadcastCount(protocol.OpExtend)-before, 512)
 		time.Sleep(defaultTTL + 5*sec)
 		c.assertSubscriptions(0)
 	})

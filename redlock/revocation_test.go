@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/multilock"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 )
 
@@ -17,9 +17,9 @@ import (
 const grantDelay = 150 * ms
 
 // delayRepliesTo delays the replies to one kind of request, so that messages overtake them.
-func delayRepliesTo(op node.Op) linkFault {
+func delayRepliesTo(op protocol.Op) linkFault {
 	return func(state *linkState) {
-		state.delayFor = func(req node.Request) (requestDelay, replyDelay time.Duration) {
+		state.delayFor = func(req protocol.Request) (requestDelay, replyDelay time.Duration) {
 			if req.Op == op {
 				return 0, grantDelay
 			}
@@ -62,7 +62,7 @@ func TestForceUnlockOvertakesTheRepliesToARound(t *testing.T) {
 		"TryAcquire": {onlyPermitOfX(), tryAcquirePermit(1), tryAcquirePermit(1), redlock.ErrHeld},
 	}, func(c *client, row row) {
 		other := c.holdOtherLock()
-		c.setLinks(delayRepliesTo(node.Acquire))
+		c.setLinks(delayRepliesTo(protocol.OpAcquire))
 		pending := c.startAcquire(row.acquire)
 		stolen := c.newClient().steal(row.name, row.thief)
 		time.Sleep(sec)
@@ -78,7 +78,7 @@ func TestForceUnlockOvertakesTheRepliesToARound(t *testing.T) {
 func TestTryLockAcquiresALockThatAForceUnlockHasLeftFree(t *testing.T) {
 	embeddedNodes(3, redlock.WithRevocation()).run(t, func(c *client) {
 		other := c.holdOtherLock()
-		c.setLinks(delayRepliesTo(node.Acquire))
+		c.setLinks(delayRepliesTo(protocol.OpAcquire))
 		pending := c.startAcquire(tryLock)
 		time.Sleep(30 * ms)
 		c.assertNoError(c.newClient().ForceUnlock(background, "x"))
@@ -91,7 +91,7 @@ func TestTryLockAcquiresALockThatAForceUnlockHasLeftFree(t *testing.T) {
 func TestForceUnlockOvertakesTheRepliesToAMultiLock(t *testing.T) {
 	embeddedNodes(3, redlock.WithRevocation()).run(t, func(c *client) {
 		other := c.holdOtherLock()
-		c.setLinks(delayRepliesTo(node.AcquireAll))
+		c.setLinks(delayRepliesTo(protocol.OpAcquireAll))
 		tried := startCall(func(ctx context.Context) error { return errOf(multilock.New(c.Locker, "a", "x").TryLock(ctx)) })
 		stolen := c.newClient().steal("x", tryLock)
 		c.assertErrorIs(tried(), redlock.ErrHeld)
@@ -103,7 +103,7 @@ func TestForceUnlockOvertakesTheRepliesToAResume(t *testing.T) {
 	embeddedNodes(3, redlock.WithRevocation()).run(t, func(c *client) {
 		other := c.holdOtherLock()
 		value := c.mustDetach(c.mustTryLockAndSleep())
-		c.setLinks(delayRepliesTo(node.Resume))
+		c.setLinks(delayRepliesTo(protocol.OpResume))
 		pending := c.startAcquire(resumeValue(value))
 		stolen := c.newClient().steal("x", tryLock)
 		c.assertErrorIs(pending.waitForResult(), redlock.ErrLost)
@@ -136,11 +136,11 @@ func TestForceUnlockJustAfterAHandoff(t *testing.T) {
 		holder := c.newDirectClient(redlock.WithRevocation(), redlock.WithoutFencing())
 		other := holder.holdOtherLock()
 		held := holder.mustAcquire(blockingLock)
-		c.setLinks(delayRepliesTo(node.Resume))
+		c.setLinks(delayRepliesTo(protocol.OpResume))
 		pending := c.enqueueWaiter(blockingLock)
 		c.unlock(held)
 		keepsWaiting(c, other, pending)
-		c.assertTrue(c.broadcastCount(node.Resume) > 0, "the waiter has not replaced the value")
+		c.assertTrue(c.broadcastCount(protocol.OpResume) > 0, "the waiter has not replaced the value")
 	})
 }
 
@@ -148,13 +148,13 @@ func TestForceUnlockJustAfterAHandoff(t *testing.T) {
 // never renewed, so only an extra check can detect the loss.
 func TestSubscriptionsRecoverDuringARound(t *testing.T) {
 	type row struct {
-		op node.Op
+		op protocol.Op
 		// change is the call whose replies are delayed. If it is nil, those of the acquisition are.
 		change func(*redlock.Lock, context.Context) error
 	}
 	forEachCase(t, embeddedNodes(3, redlock.WithRevocation()), map[string]row{
-		"Lock":      {node.Acquire, nil},
-		"Downgrade": {node.Resume, (*redlock.Lock).Downgrade},
+		"Lock":      {protocol.OpAcquire, nil},
+		"Downgrade": {protocol.OpResume, (*redlock.Lock).Downgrade},
 	}, func(c *client, row row) {
 		other := c.holdOtherLock()
 		c.setLinks(dropMessages)

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/test/scenario"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 )
 
@@ -186,11 +186,11 @@ var linkFaults = map[string]linkFault{
 	"cannot-connect":         refuseConnections,
 	"loses-requests":         dropRequests,
 	"loses-replies":          dropReplies,
-	"loses-fence-requests":   dropOp(node.Fence, lostRequest),
+	"loses-fence-requests":   dropOp(protocol.OpFence, lostRequest),
 	"loses-messages":         dropMessages,
-	"loses-grant-messages":   dropMessagesOfKind(node.Granted),
-	"loses-free-messages":    dropMessagesOfKind(node.Free),
-	"loses-waiter-messages":  dropMessagesOfKind(node.Waits),
+	"loses-grant-messages":   dropMessagesOfKind(protocol.MessageGranted),
+	"loses-free-messages":    dropMessagesOfKind(protocol.MessageFree),
+	"loses-waiter-messages":  dropMessagesOfKind(protocol.MessageWaits),
 	"gets-LOADING":           temporaryError(errors.New("LOADING")),
 	"gets-WRONGPASS":         permanentError(errors.New("WRONGPASS")),
 	"delivers-after-timeout": deliverAfterTimeout,
@@ -207,7 +207,7 @@ var timedLinkFaults = map[string]func(*linkState, time.Duration){
 	"is-suspended":            func(state *linkState, d time.Duration) { state.suspended += d },
 	"sees-clocks-shifted":     func(state *linkState, d time.Duration) { state.clockOffset = d },
 	"delays-messages": func(state *linkState, d time.Duration) {
-		state.onMessage = func(_ node.Message, deliver func()) { time.AfterFunc(d, deliver) }
+		state.onMessage = func(_ protocol.Message, deliver func()) { time.AfterFunc(d, deliver) }
 	},
 }
 
@@ -229,14 +229,14 @@ func readLinkChange(step *scenario.Step, verb string) linkFault {
 func (s *scenarioRunner) readResend(step *scenario.Step, c *client) func() {
 	nodes := s.readNodes(step)
 	polls := c.requestsMatching(func(r sentRequest) bool {
-		return r.Op == node.Poll && slices.ContainsFunc(r.QueueEntries, func(e node.QueueEntry) bool { return e.Live > 0 })
+		return r.Op == protocol.OpPoll && slices.ContainsFunc(r.QueueEntries, func(e protocol.QueueEntry) bool { return e.Live > 0 })
 	}, 0)
 	if len(polls) == 0 {
 		step.Fatalf("no poll has kept a queue entry")
 	}
 	return func() {
 		for _, n := range selectByIndex(c.links, nodes) {
-			n.backend.Send(*polls[len(polls)-1].Request, func(node.Reply) {})
+			n.backend.Send(*polls[len(polls)-1].Request, func(protocol.Reply) {})
 		}
 	}
 }

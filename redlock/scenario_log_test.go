@@ -11,7 +11,6 @@ import (
 
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/test/scenario"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 	"github.com/quorumlock/redlock/redlock"
 )
@@ -254,7 +253,7 @@ func (n *loggingLink) logTraffic(topic, text string) {
 }
 
 // Send logs the request and its reply.
-func (n *loggingLink) Send(req node.Request, done func(node.Reply)) {
+func (n *loggingLink) Send(req protocol.Request, done func(protocol.Reply)) {
 	name := requestName(req)
 	text := "→ " + name
 	for _, entry := range req.QueueEntries {
@@ -265,9 +264,9 @@ func (n *loggingLink) Send(req node.Request, done func(node.Reply)) {
 		}
 	}
 	n.logTraffic(name, text)
-	n.link.Send(req, func(r node.Reply) {
+	n.link.Send(req, func(r protocol.Reply) {
 		outcome := r.Vote.String()
-		if req.Op == node.Poll && r.Vote == quorum.Granted {
+		if req.Op == protocol.OpPoll && r.Vote == quorum.Granted {
 			outcome = fmt.Sprintf("%d free, %d other waiting", len(r.Free), len(r.QueueEntries))
 		}
 		n.logTraffic("replies", "← "+name+": "+outcome)
@@ -276,25 +275,25 @@ func (n *loggingLink) Send(req node.Request, done func(node.Reply)) {
 }
 
 // requestName returns the name under which scenarios know a request.
-func requestName(req node.Request) string {
+func requestName(req protocol.Request) string {
 	switch {
 	case req.Repair:
 		return "repair"
-	case req.Op == node.Slots:
+	case req.Op == protocol.OpSlots:
 		return "vacancies"
-	case req.Op == node.Pass:
+	case req.Op == protocol.OpHandoff:
 		return "handoff"
 	}
 	return req.Op.String()
 }
 
 // Listen logs each message before the Locker gets it.
-func (n *loggingLink) Listen(id string, onMessage func(node.Message), onUp func(bool)) (func(), bool) {
-	return n.link.Listen(id, func(m node.Message) {
-		news := map[node.MessageKind]string{
-			node.Free: "is free", node.Granted: "is granted", node.Waits: "has a waiter", node.Forced: "was taken by force",
+func (n *loggingLink) Listen(id string, onMessage func(protocol.Message), onUp func(bool)) (func(), bool) {
+	return n.link.Listen(id, func(m protocol.Message) {
+		news := map[protocol.MessageKind]string{
+			protocol.MessageFree: "is free", protocol.MessageGranted: "is granted", protocol.MessageWaits: "has a waiter", protocol.MessageForced: "was taken by force",
 		}[m.Kind]
-		if m.Kind == node.Waits && m.Next == "" {
+		if m.Kind == protocol.MessageWaits && m.Next == "" {
 			news = "has no waiter"
 		}
 		n.logTraffic("messages", fmt.Sprintf("⇐ %s %s", m.Key, news))

@@ -20,12 +20,12 @@ import (
 func TestCallsOfOneLockerDoNotCompeteForASlot(t *testing.T) {
 	modelNodes(3).run(t, func(c *client) {
 		c.unlockAndAssertClean(c.mustAcquire(tryAcquirePermit(1))) // The next call asks for the released slot without a search.
-		roundsBefore := c.broadcastCount(node.Acquire)
+		roundsBefore := c.broadcastCount(protocol.OpAcquire)
 		c.setLinks(deliverReleaseFirst) // The slot still looks free while the acquire of the first call travels.
 		first := c.startAcquire(tryAcquirePermit(1))
 		time.Sleep(ms)
 		c.assertErrorIs(c.acquireErr(tryAcquirePermit(1)), redlock.ErrHeld)
-		c.assertEqual("rounds", c.broadcastCount(node.Acquire)-roundsBefore, 1)
+		c.assertEqual("rounds", c.broadcastCount(protocol.OpAcquire)-roundsBefore, 1)
 		c.unlockAndAssertClean(first.waitForLock())
 	})
 }
@@ -40,9 +40,9 @@ func TestReleasedSlotIsRememberedOnce(t *testing.T) {
 		}
 		permit := c.mustAcquire(tryAcquirePermit(1))
 		time.Sleep(20 * ms)
-		roundsBefore := c.broadcastCount(node.Acquire)
+		roundsBefore := c.broadcastCount(protocol.OpAcquire)
 		c.assertErrorIs(c.acquireErr(tryAcquirePermit(1)), redlock.ErrHeld)
-		c.assertEqual("rounds", c.broadcastCount(node.Acquire)-roundsBefore, 0)
+		c.assertEqual("rounds", c.broadcastCount(protocol.OpAcquire)-roundsBefore, 0)
 		c.unlockAndAssertClean(permit)
 	})
 }
@@ -51,13 +51,13 @@ func TestReleasedSlotIsRememberedOnce(t *testing.T) {
 // to the queued waiters in its first attempt only, or it would starve.
 func TestWaiterOutsideTheQueuesCompetesWhenItRetries(t *testing.T) {
 	modelNodes(3).run(t, func(direct *client) {
-		c := direct.withEditedReplies(func(req node.Request, reply *node.Reply) {
-			if req.Op == node.Slots {
+		c := direct.withEditedReplies(func(req protocol.Request, reply *protocol.Reply) {
+			if req.Op == protocol.OpSlots {
 				reply.First = false // Other waiters are queued for the free slots.
 			}
 		})
 		permit := c.mustAcquire(acquirePermit(2), redlock.Wait(sec))
-		c.assertEqual("searches", c.broadcastCount(node.Slots), 2)
+		c.assertEqual("searches", c.broadcastCount(protocol.OpSlots), 2)
 		c.unlockAndAssertClean(permit)
 	})
 }
@@ -65,7 +65,7 @@ func TestWaiterOutsideTheQueuesCompetesWhenItRetries(t *testing.T) {
 // newJitteryClients returns new clients whose one-way latency varies between 1 and 2 ms.
 func (c *client) newJitteryClients(size int) (clients []*client) {
 	random := newLockedRand(1)
-	jitter := func(node.Request) (requestDelay, replyDelay time.Duration) {
+	jitter := func(protocol.Request) (requestDelay, replyDelay time.Duration) {
 		return ms + random.upTo(ms), ms + random.upTo(ms)
 	}
 	for range size {
@@ -130,7 +130,7 @@ func TestTryAcquireRetriesLostRacesUpToALimit(t *testing.T) {
 	}, func(direct *client, r row) {
 		var rounds atomic.Int64
 		c := direct.withWrappedLinks(func(_ int, n *link) node.Node {
-			tellOfWaiters := func(_ node.Request, reply *node.Reply) { reply.First = !r.othersWait }
+			tellOfWaiters := func(_ protocol.Request, reply *protocol.Reply) { reply.First = !r.othersWait }
 			listing := replyEditor{Node: n, edit: tellOfWaiters}
 			return contestedAtFirst{alwaysContested{Node: listing, competitors: new(atomic.Int64)}, &rounds, int64(r.competitors)}
 		})
@@ -147,8 +147,8 @@ type contestedAtFirst struct {
 	contestedRounds int64
 }
 
-func (n contestedAtFirst) Send(req node.Request, done func(node.Reply)) {
-	if req.Op == node.Acquire && n.rounds.Add(1) <= n.contestedRounds {
+func (n contestedAtFirst) Send(req protocol.Request, done func(protocol.Reply)) {
+	if req.Op == protocol.OpAcquire && n.rounds.Add(1) <= n.contestedRounds {
 		n.alwaysContested.Send(req, done)
 		return
 	}
@@ -174,7 +174,7 @@ func TestTryAcquireDoesNotGoThroughSlotsThatOnlyLookFree(t *testing.T) {
 		for i, late := range clients {
 			c.assertErrorIs(tries[i](), redlock.ErrHeld)
 			// One search has four listings, and may repeat each but the first.
-			c.assertTrue(late.broadcastCount(node.Slots) <= 7, "%d listings", late.broadcastCount(node.Slots))
+			c.assertTrue(late.broadcastCount(protocol.OpSlots) <= 7, "%d listings", late.broadcastCount(protocol.OpSlots))
 		}
 	})
 }
@@ -192,13 +192,13 @@ func TestTryAcquireRepeatsASplitListingAfterALostRound(t *testing.T) {
 	}, func(direct *client, r row) {
 		var listings [2]atomic.Int64
 		c := direct.withWrappedLinks(func(i int, n *link) node.Node {
-			edit := func(req node.Request, reply *node.Reply) {
+			edit := func(req protocol.Request, reply *protocol.Reply) {
 				switch req.Op {
-				case node.Acquire:
+				case protocol.OpAcquire:
 					if listings[i].Load() == 1 {
-						*reply = node.Reply{Vote: quorum.Refused, Holder: foreignValue, Left: defaultTTL / 2}
+						*reply = protocol.Reply{Vote: quorum.Refused, Holder: foreignValue, Left: defaultTTL / 2}
 					}
-				case node.Slots:
+				case protocol.OpSlots:
 					earlier := listings[i].Add(1) - 1
 					if earlier >= 1 && earlier <= r.splitListings {
 						reply.Free = []int{i}
@@ -217,7 +217,7 @@ func TestTryAcquireRepeatsASplitListingAfterALostRound(t *testing.T) {
 // each node lists different slots, as happens after many races.
 func (c *client) withEndlessListing() *client {
 	return c.withWrappedLinks(func(i int, n *link) node.Node {
-		return replyEditor{Node: n, edit: func(req node.Request, reply *node.Reply) {
+		return replyEditor{Node: n, edit: func(req protocol.Request, reply *protocol.Reply) {
 			reply.Free = nil
 			for slot := req.FirstSlot; slot < req.Slots && len(reply.Free) < protocol.MaxFreeSlotsListed; slot++ {
 				if slot%3 == i {
@@ -236,12 +236,12 @@ func TestListingOfManyPagesEndsWithItsCall(t *testing.T) {
 		c := direct.withEndlessListing()
 		c.assertErrorIs(c.acquireErr(acquirePermit(permits), redlock.Wait(37*ms)), redlock.ErrHeld)
 		c.assertElapsed(37 * ms)
-		c.assertEqual("pages", c.broadcastCount(node.Slots), 5)
+		c.assertEqual("pages", c.broadcastCount(protocol.OpSlots), 5)
 	})
 	modelNodes(3).subtest(t, "the context", func(direct *client) {
 		c := direct.withEndlessListing()
 		c.assertErrorIs(errOf(tryAcquirePermit(permits)(c, c.ctxWithTimeout(9*ms))), context.DeadlineExceeded)
-		c.assertEqual("pages", c.broadcastCount(node.Slots), 2)
+		c.assertEqual("pages", c.broadcastCount(protocol.OpSlots), 2)
 	})
 }
 
@@ -258,13 +258,13 @@ func TestSearchForAPermitEndsAfterAFewLostRounds(t *testing.T) {
 		"TryAcquire, large semaphore": {tryAcquirePermit(large), 6},
 		"a call that waits":           {acquirePermit(large).with(redlock.Wait(1)), 4},
 	}, func(direct *client, r row) {
-		c := direct.withEditedReplies(func(req node.Request, reply *node.Reply) {
-			if req.Op == node.Acquire {
-				*reply = node.Reply{Vote: quorum.Refused, Sent: true}
+		c := direct.withEditedReplies(func(req protocol.Request, reply *protocol.Reply) {
+			if req.Op == protocol.OpAcquire {
+				*reply = protocol.Reply{Vote: quorum.Refused, Sent: true}
 			}
 		})
 		c.assertErrorIs(c.acquireErr(r.acquire), redlock.ErrHeld)
-		c.assertEqual("rounds", c.broadcastCount(node.Acquire), r.rounds)
+		c.assertEqual("rounds", c.broadcastCount(protocol.OpAcquire), r.rounds)
 	})
 }
 
@@ -272,9 +272,9 @@ func TestSearchForAPermitEndsAfterAFewLostRounds(t *testing.T) {
 // Wait ends during the first round of that search.
 func TestSearchForAPermitEndsWithTheWait(t *testing.T) {
 	modelNodes(3).run(t, func(direct *client) {
-		refuse := func(req node.Request, reply *node.Reply) {
-			if req.Op == node.Acquire {
-				*reply = node.Reply{Vote: quorum.Refused, Sent: true, Holder: foreignValue, Left: ms}
+		refuse := func(req protocol.Request, reply *protocol.Reply) {
+			if req.Op == protocol.OpAcquire {
+				*reply = protocol.Reply{Vote: quorum.Refused, Sent: true, Holder: foreignValue, Left: ms}
 			}
 		}
 		c := direct.withWrappedLinks(func(_ int, n *link) node.Node {
@@ -282,7 +282,7 @@ func TestSearchForAPermitEndsWithTheWait(t *testing.T) {
 		}, retryEvery(10*ms))
 		c.assertErrorIs(c.acquireErr(acquirePermit(100), redlock.Wait(48*ms)), redlock.ErrHeld)
 		c.assertElapsed(50 * ms)
-		c.assertEqual("listings", c.sendTimes(c.sentRequests(node.Slots, node0)), "[0s 8ms 16ms 24ms 42ms]")
+		c.assertEqual("listings", c.sendTimes(c.sentRequests(protocol.OpSlots, node0)), "[0s 8ms 16ms 24ms 42ms]")
 	})
 }
 
@@ -290,8 +290,8 @@ func TestSearchForAPermitEndsWithTheWait(t *testing.T) {
 func TestFailedCachedSlotCountsAsOneSearchRound(t *testing.T) {
 	modelNodes(3).run(t, func(direct *client) {
 		family, _ := keyspace.Space{}.SemaphoreFamily("x")
-		c := direct.withEditedReplies(func(req node.Request, reply *node.Reply) {
-			if req.Op == node.Slots {
+		c := direct.withEditedReplies(func(req protocol.Request, reply *protocol.Reply) {
+			if req.Op == protocol.OpSlots {
 				reply.Free = []int{0}
 				reply.First = true
 			}
@@ -302,6 +302,6 @@ func TestFailedCachedSlotCountsAsOneSearchRound(t *testing.T) {
 			s.put(keyspace.Slot(family, 0), foreignValue, sec)
 		}
 		c.assertErrorIs(c.acquireErr(tryAcquirePermit(1)), redlock.ErrHeld)
-		c.assertEqual("rounds and listings", []int{c.broadcastCount(node.Acquire) - 1, c.broadcastCount(node.Slots) - 1}, "[4 3]")
+		c.assertEqual("rounds and listings", []int{c.broadcastCount(protocol.OpAcquire) - 1, c.broadcastCount(protocol.OpSlots) - 1}, "[4 3]")
 	})
 }

@@ -11,7 +11,6 @@ import (
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/multilock"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 )
 
@@ -152,7 +151,7 @@ func TestMultiLockOfOnePermitTakesAReleasedSlotWithoutAListing(t *testing.T) {
 			c.assertNoError(set.Unlock(background))
 			time.Sleep(20 * ms)
 		}
-		c.assertEqual("listings", c.broadcastCount(node.Slots), 1)
+		c.assertEqual("listings", c.broadcastCount(protocol.OpSlots), 1)
 	})
 }
 

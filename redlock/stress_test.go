@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 )
 
@@ -107,13 +107,13 @@ func (s *stressTest) assertSafety(permits int) (most int) {
 func (s *stressTest) lossyLink(share float64) linkFault {
 	return func(state *linkState) {
 		state.timeout = 20 * ms
-		state.delayFor = func(node.Request) (requestDelay, replyDelay time.Duration) {
+		state.delayFor = func(protocol.Request) (requestDelay, replyDelay time.Duration) {
 			if s.chance(share) {
 				return s.upTo(60 * ms), s.upTo(5 * ms)
 			}
 			return s.upTo(4 * ms), s.upTo(4 * ms)
 		}
-		state.lossFor = func(node.Request) packetLoss {
+		state.lossFor = func(protocol.Request) packetLoss {
 			if s.chance(share * 2 / 3) {
 				return lostRequest + packetLoss(s.upTo(2)-1)
 			}
@@ -225,7 +225,7 @@ func TestNeverMoreThanPermitsWithQueues(t *testing.T) {
 			}
 			for range 6 {
 				c := f.newClient()
-				c.setLinks(interceptMessages(func(_ node.Message, deliver func()) {
+				c.setLinks(interceptMessages(func(_ protocol.Message, deliver func()) {
 					if s.chance(0.2) {
 						return
 					}

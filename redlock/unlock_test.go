@@ -13,6 +13,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/locker/bootclock"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/multilock"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
@@ -76,7 +77,7 @@ func TestUnlockRace(t *testing.T) {
 			a, b := <-results, <-results
 			c.assertTrue((a == nil) != (b == nil) && cmp.Or(a, b) == redlock.ErrReleased, "Unlock twice: %v, %v", a, b)
 		}
-		c.assertEqual("releases", c.requestCount(node.Release), 3*2000)
+		c.assertEqual("releases", c.requestCount(protocol.OpRelease), 3*2000)
 	})
 }
 
@@ -88,7 +89,7 @@ func TestMultiLockUnlockChecksForDataLossOnce(t *testing.T) {
 		c.assertNoError(err)
 		c.models[0].wipeAndQuarantine(defaultTTL, keepCounters)
 		c.assertNoError(set.Unlock(background))
-		c.assertEqual("data loss checks", c.broadcastCount(node.Mark), 1)
+		c.assertEqual("data loss checks", c.broadcastCount(protocol.OpMark), 1)
 	})
 }
 

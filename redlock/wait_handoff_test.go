@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 )
 
@@ -19,7 +19,7 @@ func TestHandoff(t *testing.T) {
 		b, held, pending := a.enqueueBehindHolder()
 		lock := pending.mustAcquireAfterUnlock(held)
 		time.Sleep(20 * ms) // Wait for the slowest node.
-		rounds := a.broadcastCount(node.Acquire) + b.broadcastCount(node.Acquire)
+		rounds := a.broadcastCount(protocol.OpAcquire) + b.broadcastCount(protocol.OpAcquire)
 		pending = b.enqueueWaiter(blockingLock)
 		for i := range 20 {
 			again := []*client{a, b}[i%2].startAcquire(blockingLock)
@@ -30,8 +30,8 @@ func TestHandoff(t *testing.T) {
 			a.assertTokensIncrease(held, lock)
 		}
 		// Each wait starts with one round, unless the lock is known to be contended.
-		rounds = a.broadcastCount(node.Acquire) + b.broadcastCount(node.Acquire) - rounds
-		handoffs := a.broadcastCount(node.Pass) + b.broadcastCount(node.Pass)
+		rounds = a.broadcastCount(protocol.OpAcquire) + b.broadcastCount(protocol.OpAcquire) - rounds
+		handoffs := a.broadcastCount(protocol.OpHandoff) + b.broadcastCount(protocol.OpHandoff)
 		a.assertTrue(rounds <= 21 && handoffs >= 19, "%d rounds and %d handoffs for 20 locks", rounds, handoffs)
 		a.unlockAndAssertClean(pending.mustAcquireAfterUnlock(lock))
 	})
@@ -50,7 +50,7 @@ func TestHandoffAfterARestart(t *testing.T) {
 			held = pending.mustAcquireAfterUnlock(held)
 			pending = again
 		}
-		a.assertTrue(a.broadcastCount(node.Acquire)+b.broadcastCount(node.Acquire) < 10,
+		a.assertTrue(a.broadcastCount(protocol.OpAcquire)+b.broadcastCount(protocol.OpAcquire) < 10,
 			"so many rounds that the test shows nothing")
 		time.Sleep(20 * ms)
 		a.assertEqual("nodes", len(a.nodesWithValue(held.Value())), 3)
@@ -115,7 +115,7 @@ func TestHandoffWithoutFencing(t *testing.T) {
 			a.assertTokensIncrease(last, lock, next)
 			last = next
 		}
-		a.assertEqual("tokens that were asked for", a.broadcastCount(node.Resume), 3)
+		a.assertEqual("tokens that were asked for", a.broadcastCount(protocol.OpResume), 3)
 		a.unlockAndAssertClean(last)
 	})
 }
@@ -193,7 +193,7 @@ func TestWaitLimitsTheRoundAfterAHandoff(t *testing.T) {
 		c.unlock(held)
 		c.deleteKey("x", node1)
 		c.assertErrorIs(waiter.waitForResult(), redlock.ErrHeld)
-		c.assertEqual("replacements", c.broadcastCount(node.Resume), 1)
+		c.assertEqual("replacements", c.broadcastCount(protocol.OpResume), 1)
 		c.assertElapsedBetween(sec, sec+20*ms)
 	})
 }
@@ -249,7 +249,7 @@ func TestKeyHandedOffAfterItsReturnIsReleasedAgain(t *testing.T) {
 	embeddedNodes(3).run(t, func(c *client) {
 		holder, held, pending := c.enqueueBehindHolder()
 		holder.setLinks(latency(100*ms, 0), node1, node2)
-		c.setLinks(dropMessagesOfKind(node.Granted), node1, node2)
+		c.setLinks(dropMessagesOfKind(protocol.MessageGranted), node1, node2)
 		pending.mustAcquireAfterUnlock(held)
 		c.assertElapsedBetween(0, 1500*ms)
 	})

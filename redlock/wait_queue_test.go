@@ -83,11 +83,11 @@ func TestStaleQueueEntryIsRemovedOnItsTurn(t *testing.T) {
 				Member: protocol.WaiterName(held.Value()[:protocol.LockerIDLength]+"gone", 2*sec),
 			})
 		}
-		before := b.broadcastCount(node.Poll)
+		before := b.broadcastCount(protocol.OpPoll)
 		lock = pending.mustAcquireAfterUnlock(lock)
 		a.assertElapsedBetween(0, 100*ms)
 		a.unlockAndAssertClean(lock)
-		b.assertEqual("polls that remove the queue entry", b.broadcastCount(node.Poll)-before, 1)
+		b.assertEqual("polls that remove the queue entry", b.broadcastCount(protocol.OpPoll)-before, 1)
 	})
 }
 
@@ -101,16 +101,16 @@ func TestStalePollReplyTriggersNoRound(t *testing.T) {
 		a.setLinks(interceptMessages(free.add))
 		a.setLinks(latency(0, 100*ms))
 		b.unlock(held)
-		for polls := a.broadcastCount(node.Poll); a.broadcastCount(node.Poll) == polls; {
+		for polls := a.broadcastCount(protocol.OpPoll); a.broadcastCount(protocol.OpPoll) == polls; {
 			time.Sleep(ms)
 		}
 		time.Sleep(10 * ms) // The poll has reached the nodes, and the replies are in flight.
 		a.plantForeignLock(time.Minute)
-		rounds := a.broadcastCount(node.Acquire)
+		rounds := a.broadcastCount(protocol.OpAcquire)
 		free.deliverAll()
 		time.Sleep(900 * ms)
 		pending.requireWaiting()
-		a.assertEqual("rounds", a.broadcastCount(node.Acquire)-rounds, 1)
+		a.assertEqual("rounds", a.broadcastCount(protocol.OpAcquire)-rounds, 1)
 	})
 }
 
@@ -135,7 +135,7 @@ func TestStrayMessages(t *testing.T) {
 	embeddedNodes(5).subtest(t, "twice, and again later", func(a *client) {
 		b, held, pending := a.enqueueBehindHolder()
 		var messages messageBuffer
-		twice := interceptMessages(func(m node.Message, deliver func()) {
+		twice := interceptMessages(func(m protocol.Message, deliver func()) {
 			deliver()
 			deliver()
 			messages.add(m, deliver)
@@ -155,7 +155,7 @@ func TestStrayMessages(t *testing.T) {
 	})
 	embeddedNodes(3).subtest(t, "nobody waits", func(a *client) {
 		_, held, pending := a.enqueueBehindHolder()
-		nobody := a.sentRequests(node.Poll)[0].Value + "nobody"
+		nobody := a.sentRequests(protocol.OpPoll)[0].Value + "nobody"
 		for _, s := range a.servers {
 			s.put("y", nobody, time.Hour)
 		}
@@ -183,7 +183,7 @@ func TestWaiterRetriesIfANodeLacksPubSub(t *testing.T) {
 		lock := c.mustAcquire(fairLock)
 		c.assertElapsedBetween(sec, 1100*ms)
 		c.assertSubscriptions(0)
-		c.assertEqual("polls", c.broadcastCount(node.Poll), 0)
+		c.assertEqual("polls", c.broadcastCount(protocol.OpPoll), 0)
 		c.assertNoError(unlocked())
 		c.unlockAndAssertClean(lock)
 	})
@@ -224,13 +224,13 @@ func TestMessagesAboutSlots(t *testing.T) {
 			holder.mustAcquire(tryAcquirePermit(3))
 		}
 		pending := c.enqueueWaiter(acquirePermit(3))
-		polls := c.sentRequests(node.Poll)
+		polls := c.sentRequests(protocol.OpPoll)
 		for slot := range 3 {
 			c.deleteKey(keyspace.Slot(family, slot))
 		}
 		r.publish(c, polls[len(polls)-1].QueueEntries[0].Value())
 		time.Sleep(100 * ms)
-		c.assertEqual("it has made a round", c.broadcastCount(node.Acquire) > 0, r.startsRound)
+		c.assertEqual("it has made a round", c.broadcastCount(protocol.OpAcquire) > 0, r.startsRound)
 		lock := pending.waitForLock()
 		go holders.ReleaseOnClose(holder.Locker)
 		c.assertNoError(holder.Close())
@@ -249,9 +249,9 @@ func TestWaitersForOneLockSharePolls(t *testing.T) {
 		waitForCallers := c.startCallers(300, c.acquireAndHold(fairLock, 0))
 		time.Sleep(500 * ms)
 		other := c.startCallers(1, c.newClient().acquireAndHold(fairLock, 0))
-		before := c.broadcastCount(node.Poll)
+		before := c.broadcastCount(protocol.OpPoll)
 		time.Sleep(4 * heartbeatInterval)
-		c.assertEqual("polls", c.broadcastCount(node.Poll)-before, 4)
+		c.assertEqual("polls", c.broadcastCount(protocol.OpPoll)-before, 4)
 		c.unlock(lock)
 		c.assertTrue(slices.IsSortedFunc(slices.Concat(waitForCallers(), other()), time.Time.Compare),
 			"not served in their order")

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
@@ -190,7 +191,7 @@ func TestLongHoldIsNotLoggedWhileOtherPermitsChangeHands(t *testing.T) {
 		}
 		c, closeAndReadLog := other.newLoggingWaiter(withQueues)
 		c.assertNoError(c.Semaphore("pool", 2).Do(background, doNothing, redlock.Fair()))
-		c.assertEqual("inspections", c.broadcastCount(node.Inspect), 6)
+		c.assertEqual("inspections", c.broadcastCount(protocol.OpInspect), 6)
 		c.assertEqual("log", closeAndReadLog(), "")
 		other.unlock(long)
 	})
@@ -251,10 +252,10 @@ func TestStuckReaderIsLoggedAfterTwoInspections(t *testing.T) {
 			defer other.unlock(other.mustLock(other.RLock(background, "stock", redlock.Meta("other"))))
 		}
 		c.waitInVain("stock", 29*sec)
-		c.assertEqual("inspections by a shorter call", c.broadcastCount(node.Inspect), 0)
+		c.assertEqual("inspections by a shorter call", c.broadcastCount(protocol.OpInspect), 0)
 		time.Sleep(sec)
 		c.waitInVain("stock", 70*sec)
-		c.assertEqual("inspections", c.broadcastCount(node.Inspect), 2)
+		c.assertEqual("inspections", c.broadcastCount(protocol.OpInspect), 2)
 		c.unlock(own)
 		c.assertEqual("log", withoutTimes(closeAndReadLog()), stuckRecord("stock", "own", true))
 	})

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
@@ -28,7 +29,7 @@ func TestDefaultRetry(t *testing.T) {
 			spread[pause] = true
 		}
 		c.assertTrue(len(at) >= 60 && len(spread) >= len(at)/2, "%d rounds in 10 s, %d different pauses", len(at), len(spread))
-		c.assertEqual("releases", c.requestCount(node.Release), 0) // Nothing was taken.
+		c.assertEqual("releases", c.requestCount(protocol.OpRelease), 0) // Nothing was taken.
 	})
 }
 
@@ -41,7 +42,7 @@ func TestContextEndsWithTheRound(t *testing.T) {
 		for range 50 {
 			ctx, cancel := context.WithCancel(background)
 			c.setLinks(func(state *linkState) {
-				state.lossFor = func(node.Request) packetLoss {
+				state.lossFor = func(protocol.Request) packetLoss {
 					cancel()
 					return delivered
 				}
@@ -134,13 +135,13 @@ func TestConcurrentReaders(t *testing.T) {
 		}
 		b.mustAcquire(tryRLock)
 		time.Sleep(100 * ms) // It is on all nodes.
-		before := a.requestCount(node.Fence) + b.requestCount(node.Fence)
+		before := a.requestCount(protocol.OpFence) + b.requestCount(protocol.OpFence)
 		for range 10 {
 			other := b.startAcquire(blockingRLock)
 			a.mustAcquire(blockingRLock)
 			other.waitForLock()
 		}
-		a.assertEqual("write-backs", a.requestCount(node.Fence)+b.requestCount(node.Fence), before)
+		a.assertEqual("write-backs", a.requestCount(protocol.OpFence)+b.requestCount(protocol.OpFence), before)
 		var values []string
 		for _, r := range a.acquired {
 			values = append(values, r.Value())
@@ -190,7 +191,7 @@ func TestCallDoesNotQueueDuringAnOutage(t *testing.T) {
 	embeddedNodes(1).run(t, func(c *client) {
 		c.setLinks(refuseConnections)
 		c.assertErrorIs(c.acquireErr(blockingLock, redlock.Wait(300*ms)), redlock.ErrNoQuorum)
-		c.assertEqual("polls", c.broadcastCount(node.Poll), 0)
+		c.assertEqual("polls", c.broadcastCount(protocol.OpPoll), 0)
 	})
 }
 
@@ -200,7 +201,7 @@ func TestHolderThatCouldNotQueueDoesNotHandOff(t *testing.T) {
 		c := f.withWrappedLinks(func(_ int, n *link) node.Node { return nodeWithoutPoll{n} })
 		c.plantForeignLock(50 * ms)
 		c.unlockAndAssertClean(c.mustAcquire(blockingLock))
-		c.assertEqual("handoffs", c.broadcastCount(node.Pass), 0)
+		c.assertEqual("handoffs", c.broadcastCount(protocol.OpHandoff), 0)
 	})
 }
 

@@ -5,7 +5,7 @@ import (
 
 	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/nemesis"
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/redis/wire"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
@@ -66,7 +66,7 @@ func (t *Target) tap(number int, c redlocktest.Command) (action redlocktest.Acti
 
 // triggeredTrap returns the trap that a command triggers, or nil. A command may carry several lock values.
 func (t *Target) triggeredTrap(number int, c redlocktest.Command) *nemesis.Trap {
-	op, values, _ := node.Recognise(c.Args())
+	op, values, _ := wire.ValuesInCommand(c.Args())
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.traps.SpringOnAny(op, values, number, c.Point == redlocktest.BeforeReply)

@@ -13,7 +13,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/history"
 	"github.com/quorumlock/redlock/chaos/workload"
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/protocol"
 )
 
 // Target is a [Victim] that reports which faults it supports.
@@ -157,14 +157,14 @@ func (ts *Traps) Remove(t *Trap) {
 	*ts = slices.DeleteFunc(*ts, func(other *Trap) bool { return other == t })
 }
 
-var faultOps = map[node.Op]fault.Op{
-	node.Acquire: fault.Acquire, node.Extend: fault.Extend, node.Release: fault.Release, node.Pass: fault.Release,
+var faultOps = map[protocol.Op]fault.Op{
+	protocol.OpAcquire: fault.Acquire, protocol.OpExtend: fault.Extend, protocol.OpRelease: fault.Release, protocol.OpHandoff: fault.Release,
 }
 
 // Spring records that a request with the given lock value has reached a node. The after argument indicates whether the
 // node has already executed the request. Spring removes and returns the first trap that the request triggers, or
 // returns nil if there is none.
-func (ts *Traps) Spring(op node.Op, value string, number int, after bool) *Trap {
+func (ts *Traps) Spring(op protocol.Op, value string, number int, after bool) *Trap {
 	for _, t := range *ts {
 		if t.On.Op != faultOps[op] || t.On.After != after || slices.Contains(t.nodesByValue[value], number) {
 			continue
@@ -180,7 +180,7 @@ func (ts *Traps) Spring(op node.Op, value string, number int, after bool) *Trap 
 
 // SpringOnAny is like Spring, for a command that carries several lock values. If it returns a trap, the caller must
 // call Acting.Done on it after the injection.
-func (ts *Traps) SpringOnAny(op node.Op, values []string, number int, after bool) *Trap {
+func (ts *Traps) SpringOnAny(op protocol.Op, values []string, number int, after bool) *Trap {
 	for _, value := range values {
 		if trap := ts.Spring(op, value, number, after); trap != nil {
 			trap.Acting.Add(1)

@@ -7,9 +7,10 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/redis/wire"
 	_ "github.com/quorumlock/redlock/internal/test/cleanenv"
 	_ "github.com/quorumlock/redlock/internal/test/racecrash" // It lets bubbles run under -race.
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -19,8 +20,8 @@ func isVouch(c redlocktest.Command) bool {
 	for _, word := range c.Args() {
 		words = append(words, word)
 	}
-	command, ok := node.ParseCommand(words)
-	return ok && command.Op == node.Vouch
+	command, ok := wire.ParseCommand(words)
+	return ok && command.Op == protocol.OpVouch
 }
 
 // Bootstrap sends each node a Vouch request, which lets the node vote without a quarantine, and must retry if the node

@@ -9,7 +9,7 @@ import (
 
 	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/nemesis"
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/redis/wire"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
@@ -210,7 +210,7 @@ func (n *Nodes) tap(number int, c redlocktest.Command) (action redlocktest.Actio
 
 // triggeredTrap returns the trap that a command triggers, or nil. A command may carry several lock values.
 func (n *Nodes) triggeredTrap(number int, c redlocktest.Command) *nemesis.Trap {
-	op, values, _ := node.Recognise(c.Args())
+	op, values, _ := wire.ValuesInCommand(c.Args())
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.traps.SpringOnAny(op, values, number, c.Point == redlocktest.BeforeReply)

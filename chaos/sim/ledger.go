@@ -12,7 +12,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/history"
 	"github.com/quorumlock/redlock/chaos/workload"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/redis/wire"
 	"github.com/quorumlock/redlock/redlock"
 )
 
@@ -70,7 +70,7 @@ func (l *ledger) owns(value string) bool { return strings.HasSuffix(value, ":"+l
 
 // recordCommand records the values for which a command requests a TTL above the MaxTTL.
 func (l *ledger) recordCommand(words []any) {
-	command, _ := node.ParseCommand(words)
+	command, _ := wire.ParseCommand(words)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, req := range command.Requests {

@@ -6,7 +6,6 @@ import (
 
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/wire"
-	"github.com/quorumlock/redlock/node"
 )
 
 // recordCopies records which long locks (R19) and placeholders (R11) this batch has copied to its master or pruned there.
@@ -25,14 +24,14 @@ func (b *batch) recordCopies() {
 }
 
 // requestsOf returns the requests of one operation in this batch.
-func (b *batch) requestsOf(op protocol.Op) []node.Request {
-	var requests []node.Request
+func (b *batch) requestsOf(op protocol.Op) []protocol.Request {
+	var requests []protocol.Request
 	source, hash := wire.ScriptOf(op)
 	for _, words := range b.commands {
 		if len(words) < 2 || words[1] != hash && words[1] != source {
 			continue
 		}
-		command, _ := node.ParseCommand(words)
+		command, _ := wire.ParseCommand(words)
 		requests = append(requests, command.Requests...)
 	}
 	return requests

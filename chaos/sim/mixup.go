@@ -82,7 +82,7 @@ func mixUpRate(p fault.Plan) float64 { return []float64{0.1, 0.3, 0.8}[mix(p.See
 func (b *batch) track(answers []node.Result) (replies []*trackedReply) {
 	for i, words := range b.commands {
 		reply := &trackedReply{result: answers[i], kind: commandKind(fmt.Sprint(words[0])), node: b.conn.master.number}
-		if command, isScript := node.ParseCommand(words); isScript {
+		if command, isScript := wire.ParseCommand(words); isScript {
 			reply.kind = commandKind(command.Op.String())
 			reply.isList = wire.TakesSeveralLocks(command.Op)
 		} else if words[0] == "info" {

@@ -11,7 +11,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/nemesis"
 	"github.com/quorumlock/redlock/chaos/stage"
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/redis/wire"
 )
 
 // network is the fleet of the sim tier: modelled masters, and the links to them. It is a discrete-event simulation.
@@ -164,7 +164,7 @@ func (n *network) triggerFaults(b *batch, after bool) (triggered bool) {
 	}
 	m := b.conn.master
 	for _, words := range b.commands {
-		c, _ := node.ParseCommand(words)
+		c, _ := wire.ParseCommand(words)
 		for _, req := range c.Requests {
 			for m == n.masters[m.number-1] {
 				t := n.traps.Spring(req.Op, req.Value, m.number, after)

@@ -119,7 +119,7 @@ func processSkew(p fault.Plan, process int) time.Duration {
 	return time.Duration(f * f * f * float64(20*time.Hour))
 }
 
-func (o *orderedNode) Send(req node.Request, done func(node.Reply)) {
+func (o *orderedNode) Send(req protocol.Request, done func(protocol.Reply)) {
 	n := o.link.network
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -129,13 +129,13 @@ func (o *orderedNode) Send(req node.Request, done func(node.Reply)) {
 	}
 	// A token that was proposed from the clock gets the skew of the process and the time spent suspended. A proposal
 	// that derives from an earlier token stays unchanged.
-	proposes := op == node.Acquire || op == node.AcquireAll || op == node.Resume || op == node.Pass
+	proposes := op == protocol.OpAcquire || op == protocol.OpAcquireAll || op == protocol.OpResume || op == protocol.OpHandoff
 	if proposes && req.Token == uint64(time.Now().UnixMicro()) {
 		req.Token += uint64((o.skew + n.suspendedFor).Microseconds())
 	}
-	if op == node.Pass {
+	if op == protocol.OpHandoff {
 		// A handoff and a release of the same value share an ordering key, so that they stay in order.
-		op = node.Release
+		op = protocol.OpRelease
 	}
 	if now != o.sentAt {
 		o.sentAt = now
@@ -145,7 +145,7 @@ func (o *orderedNode) Send(req node.Request, done func(node.Reply)) {
 	}
 	orderingKey := o.keepRequiredOrder(req, mix(n.identify(req), uint64(op))<<8)
 	forward := n.withoutMutex(func() {
-		o.Redis.Send(req, func(r node.Reply) { o.deliverReply(r, done) })
+		o.Redis.Send(req, func(r protocol.Reply) { o.deliverReply(r, done) })
 	})
 	if !o.link.deferIfStopped(forward) {
 		// The request waits for a later tick, so that it coincides with no other event of the node.
@@ -157,11 +157,11 @@ func (o *orderedNode) Send(req node.Request, done func(node.Reply)) {
 
 // ownValue returns a value in a request that surely belongs to the Locker that sends it, or "". A catch-up also asks
 // about the values of other Lockers, and releases them.
-func ownValue(req node.Request) string {
+func ownValue(req protocol.Request) string {
 	switch req.Op {
-	case node.Acquire, node.Resume, node.Poll, node.Pass:
+	case protocol.OpAcquire, protocol.OpResume, protocol.OpPoll, protocol.OpHandoff:
 		return req.Value
-	case node.AcquireAll:
+	case protocol.OpAcquireAll:
 		return req.All[0].Value
 	}
 	return ""
@@ -170,21 +170,21 @@ func ownValue(req node.Request) string {
 // keepRequiredOrder returns the key by which a request is ordered among simultaneous requests. A release gets the key of
 // its acquire, which it must not overtake (see node.Node). A handoff gets the key of a preceding poll, which restores
 // the queue entry of a call that hands the lock off. Any other request keeps its own key.
-func (o *orderedNode) keepRequiredOrder(req node.Request, own uint64) uint64 {
+func (o *orderedNode) keepRequiredOrder(req protocol.Request, own uint64) uint64 {
 	switch req.Op {
-	case node.Acquire:
+	case protocol.OpAcquire:
 		o.acquires[req.Value] = own
-	case node.AcquireAll:
+	case protocol.OpAcquireAll:
 		for _, entry := range req.All {
 			o.acquires[entry.Value] = own
 		}
-	case node.Release:
+	case protocol.OpRelease:
 		if ofAcquire, found := o.acquires[req.Value]; found {
 			return ofAcquire
 		}
-	case node.Poll:
+	case protocol.OpPoll:
 		o.polls[req.Key] = own
-	case node.Pass:
+	case protocol.OpHandoff:
 		if ofPoll, found := o.polls[req.Key]; found {
 			return ofPoll
 		}
@@ -194,14 +194,14 @@ func (o *orderedNode) keepRequiredOrder(req node.Request, own uint64) uint64 {
 
 // identify maps the random value in a request to a number that is the same in every run. The number is a hash of the
 // lock's key and the time of the value's first request. That suffices because no two attempts begin at the same time.
-func (n *network) identify(req node.Request) uint64 {
+func (n *network) identify(req protocol.Request) uint64 {
 	value, key := req.Value, req.Key
 	if len(req.All) > 0 {
 		value, key = req.All[0].Value, req.All[0].Key
 	}
 	h := fnv.New64a()
 	_, _ = h.Write([]byte(key))
-	if req.Op == node.Poll {
+	if req.Op == protocol.OpPoll {
 		// The Value of a poll is the Locker's ID, which is the same in all its polls.
 		return mix(h.Sum64(), uint64(req.Slots))
 	}
@@ -216,7 +216,7 @@ func (n *network) identify(req node.Request) uint64 {
 
 // deliverReply passes a reply to the Locker. The replies of one batch are delivered at separate ticks, and none is
 // delivered while the process is stopped.
-func (o *orderedNode) deliverReply(reply node.Reply, done func(node.Reply)) {
+func (o *orderedNode) deliverReply(reply protocol.Reply, done func(protocol.Reply)) {
 	n := o.link.network
 	n.mu.Lock()
 	defer n.mu.Unlock()

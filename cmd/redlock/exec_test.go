@@ -14,8 +14,9 @@ import (
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/signals"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/redis/wire"
 	"github.com/quorumlock/redlock/internal/test/require"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
@@ -155,7 +156,7 @@ func TestExecInterrupted(t *testing.T) {
 	// The channel receives one value for each acquire or poll request: whether any node has lock a at that time.
 	heldAtRequest := make(chan bool, 1000)
 	s.Node(0).Tap(func(c redlocktest.Command) redlocktest.Action {
-		if op, _, ok := node.Recognise(c.Args()); ok && (op == node.AcquireAll || op == node.Poll) && c.Point == redlocktest.BeforeReply {
+		if op, _, ok := wire.ValuesInCommand(c.Args()); ok && (op == protocol.OpAcquireAll || op == protocol.OpPoll) && c.Point == redlocktest.BeforeReply {
 			heldAtRequest <- len(s.waitForKeys("a")) > 0
 		}
 		return redlocktest.Action{}

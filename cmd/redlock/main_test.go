@@ -9,8 +9,9 @@ import (
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/redis/wire"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
@@ -24,8 +25,8 @@ func TestBench(t *testing.T) {
 	for _, n := range s.Nodes() { // All nodes are tapped, since a release that cancels an unsent acquire counts as confirmed.
 		var lost sync.Map // The first lock may take several rounds, each with its own value.
 		n.Tap(func(c redlocktest.Command) (a redlocktest.Action) {
-			op, values, ok := node.Recognise(c.Args())
-			if ok && op == node.Release && c.Point == redlocktest.BeforeReply && strings.Contains(strings.Join(c.Args(), " "), ":first") {
+			op, values, ok := wire.ValuesInCommand(c.Args())
+			if ok && op == protocol.OpRelease && c.Point == redlocktest.BeforeReply && strings.Contains(strings.Join(c.Args(), " "), ":first") {
 				if _, again := lost.LoadOrStore(values[0], true); !again {
 					a.Fate = redlocktest.Reset
 				}

@@ -12,11 +12,12 @@ import (
 
 	"github.com/quorumlock/redlock/cmd/redlock/internal/clitest"
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/redis/wire"
 	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/internal/test/sentineltest"
 	"github.com/quorumlock/redlock/internal/test/serviceproxy"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -242,7 +243,7 @@ func (s *script) actOnNode(n *redlocktest.Node, action string, args []string) er
 
 // pauseAtAcquire is a tap that pauses its node when an acquire is about to arrive, so after the handshake.
 func pauseAtAcquire(c redlocktest.Command) redlocktest.Action {
-	if op, _, ok := node.Recognise(c.Args()); ok && op == node.Acquire && c.Point == redlocktest.BeforeSend {
+	if op, _, ok := wire.ValuesInCommand(c.Args()); ok && op == protocol.OpAcquire && c.Point == redlocktest.BeforeSend {
 		c.Node.Pause()
 	}
 	return redlocktest.Action{}

@@ -22,9 +22,10 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/quorumlock/redlock/chaos/docker"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/redis/wire"
 	_ "github.com/quorumlock/redlock/internal/test/cleanenv"
 	"github.com/quorumlock/redlock/internal/test/require"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -204,8 +205,8 @@ func TestKillInMidAcquire(t *testing.T) {
 	killed := make(chan error, 1)
 	for i, n := range proxies.Nodes() {
 		n.Tap(func(c redlocktest.Command) redlocktest.Action {
-			op, _, ok := node.Recognise(c.Args())
-			if !ok || op != node.Acquire || c.Point != redlocktest.BeforeReply || dying.Swap(true) {
+			op, _, ok := wire.ValuesInCommand(c.Args())
+			if !ok || op != protocol.OpAcquire || c.Point != redlocktest.BeforeReply || dying.Swap(true) {
 				return redlocktest.Action{}
 			}
 			killed <- kill(i)

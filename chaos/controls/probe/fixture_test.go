@@ -17,6 +17,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/internal/scenario"
 	"github.com/quorumlock/redlock/chaos/workload"
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/protocol"
 	_ "github.com/quorumlock/redlock/internal/test/cleanenv"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
@@ -61,7 +62,7 @@ type fixture struct {
 
 	// The fields below configure the clients that are created after the field is set.
 
-	node.Rules
+	protocol.Rules
 	// subscribes is true if waiters receive messages from the nodes. Otherwise waiters only retry.
 	subscribes bool
 	// ttlLimit, if set, lets clients ask for a TTL above the MaxTTL of the nodes.
@@ -76,7 +77,7 @@ type fixture struct {
 
 func newFixture(t *testing.T, ttl time.Duration, opts ...redlocktest.Option) *fixture {
 	f := &fixture{Scenario: scenario.Scenario{Name: lockName, TTL: ttl, LockTimeout: ttl / 8}, t: t, fleet: redlocktest.New(t, nodeCount, opts...)}
-	f.Rules = node.Rules{Guard: true, MaxTTL: ttl, MinQuarantine: ttl, N: nodeCount, Fencing: true}
+	f.Rules = protocol.Rules{Guard: true, MaxTTL: ttl, MinQuarantine: ttl, N: nodeCount, Fencing: true}
 	return f
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/locker/bootclock"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
@@ -53,10 +54,10 @@ type link struct {
 }
 
 // requestFilter selects the requests to which a fault applies.
-type requestFilter func(node.Request) bool
+type requestFilter func(protocol.Request) bool
 
-func hasOp(wanted node.Op) requestFilter {
-	return func(r node.Request) bool { return r.Op == wanted }
+func hasOp(wanted protocol.Op) requestFilter {
+	return func(r protocol.Request) bool { return r.Op == wanted }
 }
 
 // links are the links of one client. Their methods take node numbers from 1, and apply to all nodes if given
@@ -79,7 +80,7 @@ func (ls links) dropRequests(m requestFilter, nodes ...int) {
 	ls.configure(func(l *link) { l.drops = m }, nodes...)
 }
 func (ls links) partition(nodes ...int) {
-	ls.dropRequests(func(node.Request) bool { return true }, nodes...)
+	ls.dropRequests(func(protocol.Request) bool { return true }, nodes...)
 }
 func (ls links) heal(nodes ...int) { ls.dropRequests(nil, nodes...) }
 func (ls links) holdBackMessages(nodes ...int) {
@@ -101,20 +102,20 @@ func (ls links) deliverHeldBack() {
 	}
 }
 
-func (l *link) Send(req node.Request, done func(node.Reply)) {
+func (l *link) Send(req protocol.Request, done func(protocol.Reply)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.sent.Add(1)
 	req = l.applyClocks(req)
 	var once sync.Once
-	replyOnce := func(reply node.Reply) { once.Do(func() { done(reply) }) }
-	time.AfterFunc(l.timeout, func() { replyOnce(node.Reply{Vote: quorum.Unknown, Sent: true, Err: errNoReply}) })
+	replyOnce := func(reply protocol.Reply) { once.Do(func() { done(reply) }) }
+	time.AfterFunc(l.timeout, func() { replyOnce(protocol.Reply{Vote: quorum.Unknown, Sent: true, Err: errNoReply}) })
 	if l.drops != nil && l.drops(req) {
 		return
 	}
 	replyDelay, clockStep := l.replyDelay, l.nodeClockStep
 	deliver := func() {
-		l.Node.Send(req, func(reply node.Reply) {
+		l.Node.Send(req, func(reply protocol.Reply) {
 			reply.Now += uint64(clockStep.Microseconds())
 			time.AfterFunc(replyDelay, func() { replyOnce(reply) })
 		})
@@ -144,8 +145,8 @@ func (l *link) arrive() {
 }
 
 // applyClocks changes a request to simulate the wrong clocks of the client and of the node.
-func (l *link) applyClocks(req node.Request) node.Request {
-	if req.Op == node.Acquire {
+func (l *link) applyClocks(req protocol.Request) protocol.Request {
+	if req.Op == protocol.OpAcquire {
 		req.Token += uint64(l.clientClockLead.Microseconds())
 	}
 	req.QueueEntries = slices.Clone(req.QueueEntries) // All nodes get the same list.
@@ -167,8 +168,8 @@ func (l *link) Suspended() bootclock.Asleep { return bootclock.Asleep(l.suspende
 type subscribingLink struct{ *link }
 
 // Listen subscribes to the node's messages, and delays them or holds them back as the link is configured.
-func (l subscribingLink) Listen(id string, onMessage func(node.Message), up func(bool)) (stop func(), ok bool) {
-	return l.Node.(node.Listener).Listen(id, func(m node.Message) {
+func (l subscribingLink) Listen(id string, onMessage func(protocol.Message), up func(bool)) (stop func(), ok bool) {
+	return l.Node.(node.Listener).Listen(id, func(m protocol.Message) {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		m.At += uint64(l.nodeClockStep.Microseconds())

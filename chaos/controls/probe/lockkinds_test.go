@@ -9,7 +9,6 @@ import (
 	"github.com/quorumlock/redlock/chaos/workload"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/multilock"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 )
 
@@ -69,7 +68,7 @@ var lockKindSchedules = schedules{
 		a, b := f.newTwoClients()
 		first := a.MustLock(plain)
 		first.Record.Mode = history.Shared
-		a.configure(func(l *link) { l.blockAt = func(r node.Request) bool { return protocol.IsReader(r.Value) } })
+		a.configure(func(l *link) { l.blockAt = func(r protocol.Request) bool { return protocol.IsReader(r.Value) } })
 		f.Background.Go(func() { f.RequireNoError(first.Held.(*redlock.Lock).Downgrade(f.Ctx)) })
 		time.Sleep(nodeTimeout / 10)
 		b.AttemptLock(workload.How{Try: true}).Unlock()

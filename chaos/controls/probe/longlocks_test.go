@@ -8,7 +8,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/internal/scenario"
 	"github.com/quorumlock/redlock/chaos/workload"
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/redlock"
 )
 
@@ -57,10 +57,10 @@ var longLockSchedules = schedules{
 		a, b := f.newTwoClientsWithLongLocks()
 		a.partition(4, 5)
 		hold := a.MustLock(plain)
-		f.eachClient(func(ls links) { ls.dropRequests(hasOp(node.Settle), 3) })
+		f.eachClient(func(ls links) { ls.dropRequests(hasOp(protocol.OpCatchUp), 3) })
 		f.simulateRestartWithData(3)
 		time.Sleep(catchUpTime)
-		a.configure(func(l *link) { l.blockAt = hasOp(node.Extend) }, 1, 2)
+		a.configure(func(l *link) { l.blockAt = hasOp(protocol.OpExtend) }, 1, 2)
 		f.Background.Go(func() { _ = f.extendToLongTTL(hold) }) // The unmodified library finds no majority.
 		time.Sleep(nodeTimeout / 4)
 		b.heal(3)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorumlock/redlock/chaos/internal/scenario"
 	"github.com/quorumlock/redlock/chaos/workload"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 )
@@ -88,7 +89,7 @@ var majoritySchedules = schedules{
 	"keys go with the loss": func(f *fixture) {
 		a, b := f.newTwoClients()
 		first := a.mustLockOnFirstThreeNodes(lease)
-		b.configure(func(l *link) { l.blockAt = hasOp(node.Release) }, 4, 5)
+		b.configure(func(l *link) { l.blockAt = hasOp(protocol.OpRelease) }, 4, 5)
 		b.RequireLockFails(plain)
 		f.flush(3)
 		f.Require(errors.Is(freezeUntil(first).Extend(f.Ctx), redlock.ErrLost), "Extend finds the lock lost")

@@ -3,7 +3,7 @@ package probe
 import (
 	"time"
 
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/redlock"
 )
 
@@ -51,7 +51,7 @@ var tokenSchedules = schedules{
 			lockAndUnlockOther(observer)
 			time.Sleep(ttl + nodeTimeout)
 		}
-		a.configure(func(l *link) { l.blockAt = hasOp(node.Settle) }, 5)
+		a.configure(func(l *link) { l.blockAt = hasOp(protocol.OpCatchUp) }, 5)
 		flushAndWaitOutQuarantine(a)
 		lockAndUnlockOther(a)
 		lockAndUnlockOther(b)
@@ -63,7 +63,7 @@ var tokenSchedules = schedules{
 		flushAndWaitOutQuarantine(b)
 		a.deliverHeldBack()
 		time.Sleep(nodeTimeout)
-		d.dropRequests(hasOp(node.Acquire), 1, 2)
+		d.dropRequests(hasOp(protocol.OpAcquire), 1, 2)
 		d.WithTimeout(ttl).MustLock(plain)
 	},
 	"floor without a lead": func(f *fixture) {

@@ -7,7 +7,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/internal/scenario"
 	"github.com/quorumlock/redlock/chaos/workload"
 	"github.com/quorumlock/redlock/internal/keyspace"
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/protocol"
 )
 
 // prepareHandoff has client 1 hold the lock after waiting for it. That client is therefore subscribed to
@@ -46,7 +46,7 @@ func lateMessage(setBack time.Duration) func(*fixture) {
 		b.configure(func(l *link) { l.nodeClockStep = -setBack })
 		b.heal()
 		time.Sleep(ttl / 5)
-		b.dropRequests(hasOp(node.Extend)) // An extension would reveal that the keys are gone.
+		b.dropRequests(hasOp(protocol.OpExtend)) // An extension would reveal that the keys are gone.
 		b.deliverHeldBack()
 		time.Sleep(nodeTimeout)
 	}
@@ -58,7 +58,7 @@ var waitingSchedules = schedules{
 	"validity from the message": func(f *fixture) {
 		first, b, c := f.prepareHandoff()
 		waitForLock := b.LockInBackground(lease)
-		b.configure(func(l *link) { l.drops, l.messageDelay = hasOp(node.Poll), ttl/2 })
+		b.configure(func(l *link) { l.drops, l.messageDelay = hasOp(protocol.OpPoll), ttl/2 })
 		first.Unlock()
 		waitForLock()
 		b.configure(func(l *link) { l.drops, l.messageDelay = nil, 0 })

@@ -8,7 +8,6 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/internal/locker/waiting/slotlist"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -116,7 +115,7 @@ func (c *call) listPage(firstSlot, wanted int) (slotListing, error) {
 	defer close(finished)
 	b.Request.Decided = finished
 	replied := make(chan struct{}, c.Group.Size())
-	handleReply := func(i int, reply node.Reply) {
+	handleReply := func(i int, reply protocol.Reply) {
 		b.Record(i, reply)
 		replied <- struct{}{}
 	}
@@ -146,7 +145,7 @@ func readListing(t broadcast.Tally, wanted int) (listing slotListing, certain bo
 		freeSlots:               slotlist.Free(freeByNode, majority),
 		freeSlotsByNode:         freeByNode,
 		nextPageFirstSlot:       slotlist.NextPage(freeByNode, majority),
-		waitersNeedAllFreeSlots: !broadcast.IsMajority(t.Replies, func(r *node.Reply) bool { return r.First }),
+		waitersNeedAllFreeSlots: !broadcast.IsMajority(t.Replies, func(r *protocol.Reply) bool { return r.First }),
 	}
 	pending := t.Count(quorum.Pending)
 	majorityVoted := t.Count(quorum.Granted)+t.Count(quorum.Refused) >= majority

@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/internal/locker/settings"
+	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
@@ -19,20 +20,20 @@ type fullNode struct{ delay time.Duration }
 
 func (fullNode) Addr() string { return "full" }
 
-func (n fullNode) Send(req node.Request, done func(node.Reply)) {
+func (n fullNode) Send(req protocol.Request, done func(protocol.Reply)) {
 	time.AfterFunc(n.delay, func() { done(n.replyTo(&req)) })
 }
 
-func (n fullNode) replyTo(req *node.Request) node.Reply {
+func (n fullNode) replyTo(req *protocol.Request) protocol.Reply {
 	select {
 	case <-req.Decided:
-		return failure(node.ErrWithdrawn)
+		return failure(nodeerror.ErrWithdrawn)
 	default:
 	}
 	if n.delay > nodeTimeout && !protocol.StallTimeoutOf(req).Lasts() {
-		return failure(node.ErrTimeout)
+		return failure(nodeerror.ErrTimeout)
 	}
-	return node.Reply{Vote: quorum.Refused}
+	return protocol.Reply{Vote: quorum.Refused}
 }
 
 func TestFullSemaphoreIsReportedAsHeldWhileHalfOfTheNodesStall(t *testing.T) {

@@ -12,7 +12,6 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/internal/locker/settings"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -186,7 +185,7 @@ func (c *call) attemptPermitSet() error {
 		rand.Shuffle(len(free), func(i, j int) { free[i], free[j] = free[j], free[i] })
 	}
 	slots := free[:wanted]
-	hasAllSlotsFree := func(r *node.Reply) bool {
+	hasAllSlotsFree := func(r *protocol.Reply) bool {
 		return !slices.ContainsFunc(slots, func(slot int) bool { return !slices.Contains(r.Free, slot) })
 	}
 	if !broadcast.IsMajority(listing.tally.Replies, hasAllSlotsFree) {

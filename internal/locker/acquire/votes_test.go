@@ -20,51 +20,51 @@ import (
 // These tests show what a call concludes from the replies of the nodes.
 
 var (
-	pending     = node.Reply{Vote: quorum.Pending}
-	granted     = node.Reply{Vote: quorum.Granted}
+	pending     = protocol.Reply{Vote: quorum.Pending}
+	granted     = protocol.Reply{Vote: quorum.Granted}
 	down        = failure(errors.New("connection refused"))
-	quarantined = failure(node.ErrQuarantine)
+	quarantined = failure(nodeerror.ErrQuarantine)
 )
 
-func failure(err error) node.Reply { return node.Reply{Vote: quorum.Unknown, Err: err} }
+func failure(err error) protocol.Reply { return protocol.Reply{Vote: quorum.Unknown, Err: err} }
 
 // refusedByFreshKey is a refusal because of a key that was just set, possibly by a competing attempt.
-func refusedByFreshKey(value string) node.Reply {
-	return node.Reply{Vote: quorum.Refused, Holder: value, Left: ttl}
+func refusedByFreshKey(value string) protocol.Reply {
+	return protocol.Reply{Vote: quorum.Refused, Holder: value, Left: ttl}
 }
 
 // refusedByOldKey is a refusal because of a key that is old enough to belong to a held lock.
-func refusedByOldKey(value string) node.Reply {
-	return node.Reply{Vote: quorum.Refused, Holder: value, Left: ttl / 2}
+func refusedByOldKey(value string) protocol.Reply {
+	return protocol.Reply{Vote: quorum.Refused, Holder: value, Left: ttl / 2}
 }
 
-func tallyOf(replies ...node.Reply) broadcast.Tally {
+func tallyOf(replies ...protocol.Reply) broadcast.Tally {
 	group := broadcast.Group{Nodes: make([]node.Node, len(replies))}
 	return group.TallyOf(replies)
 }
 
 // heldRefusal returns the refusal of a round that was lost to other clients.
-func heldRefusal(replies ...node.Reply) *claim.Refusal {
+func heldRefusal(replies ...protocol.Reply) *claim.Refusal {
 	t := tallyOf(replies...)
 	t.Outcome = quorum.Held
 	return &claim.Refusal{Err: errs.ErrHeld, Tally: t}
 }
 
 func TestQuarantineIsBlamedOnlyIfItsEndWouldMakeAMajority(t *testing.T) {
-	behind := node.Reply{Vote: quorum.Unknown, Behind: true}
-	withoutReplica := failure(errors.Join(node.ErrQuarantine, nodeerror.ErrReplicaMissing))
+	behind := protocol.Reply{Vote: quorum.Unknown, Behind: true}
+	withoutReplica := failure(errors.Join(nodeerror.ErrQuarantine, nodeerror.ErrReplicaMissing))
 	tests := []struct {
 		name    string
-		replies []node.Reply
+		replies []protocol.Reply
 		want    bool
 	}{
-		{"a majority is in quarantine", []node.Reply{quarantined, quarantined, down}, true},
-		{"one node is in quarantine, and another votes", []node.Reply{quarantined, granted, down}, true},
-		{"a node is catching up", []node.Reply{behind, granted, down}, true},
-		{"a withdrawn request is no failure", []node.Reply{quarantined, failure(node.ErrWithdrawn), down}, true},
-		{"a majority is down", []node.Reply{quarantined, down, down}, false},
-		{"no node is in quarantine", []node.Reply{granted, pending, down}, false},
-		{"other clients may have found new masters", []node.Reply{quarantined, withoutReplica, withoutReplica}, false},
+		{"a majority is in quarantine", []protocol.Reply{quarantined, quarantined, down}, true},
+		{"one node is in quarantine, and another votes", []protocol.Reply{quarantined, granted, down}, true},
+		{"a node is catching up", []protocol.Reply{behind, granted, down}, true},
+		{"a withdrawn request is no failure", []protocol.Reply{quarantined, failure(nodeerror.ErrWithdrawn), down}, true},
+		{"a majority is down", []protocol.Reply{quarantined, down, down}, false},
+		{"no node is in quarantine", []protocol.Reply{granted, pending, down}, false},
+		{"other clients may have found new masters", []protocol.Reply{quarantined, withoutReplica, withoutReplica}, false},
 	}
 	for _, test := range tests {
 		if got := isDueToQuarantine(tallyOf(test.replies...)); got != test.want {
@@ -99,15 +99,15 @@ func TestLacksOnlyVotes(t *testing.T) {
 func TestLostToHolder(t *testing.T) {
 	tests := []struct {
 		name    string
-		replies []node.Reply
+		replies []protocol.Reply
 		want    bool
 	}{
-		{"three clients have a vote each", []node.Reply{granted, refusedByFreshKey("a"), refusedByFreshKey("b")}, false},
-		{"another client has a majority", []node.Reply{granted, refusedByFreshKey("a"), refusedByFreshKey("a")}, true},
-		{"an old key may have a majority with the node that is down", []node.Reply{refusedByOldKey("a"), down, granted}, true},
-		{"a stale key remains during a tie", []node.Reply{refusedByOldKey("a"), refusedByFreshKey("b"), granted}, false},
-		{"the call's own grant may still come", []node.Reply{refusedByOldKey("a"), refusedByFreshKey("b"), pending}, false},
-		{"too few vote, and none names a holder", []node.Reply{refusedByFreshKey("a"), down, down}, false},
+		{"three clients have a vote each", []protocol.Reply{granted, refusedByFreshKey("a"), refusedByFreshKey("b")}, false},
+		{"another client has a majority", []protocol.Reply{granted, refusedByFreshKey("a"), refusedByFreshKey("a")}, true},
+		{"an old key may have a majority with the node that is down", []protocol.Reply{refusedByOldKey("a"), down, granted}, true},
+		{"a stale key remains during a tie", []protocol.Reply{refusedByOldKey("a"), refusedByFreshKey("b"), granted}, false},
+		{"the call's own grant may still come", []protocol.Reply{refusedByOldKey("a"), refusedByFreshKey("b"), pending}, false},
+		{"too few vote, and none names a holder", []protocol.Reply{refusedByFreshKey("a"), down, down}, false},
 	}
 	for _, test := range tests {
 		if got := callWith(settings.Lock{}).lostToHolder(heldRefusal(test.replies...)); got != test.want {
@@ -134,7 +134,7 @@ func TestIsFresh(t *testing.T) {
 		{protocol.ReadersMarker, ttl, time.Hour, true},
 	}
 	for _, test := range tests {
-		reply := node.Reply{Holder: test.holder, Left: test.left}
+		reply := protocol.Reply{Holder: test.holder, Left: test.left}
 		if got := callWith(settings.Lock{TTL: test.ttl}).isFresh(&reply); got != test.want {
 			t.Errorf("%+v: got %v", test, got)
 		}
@@ -144,8 +144,8 @@ func TestIsFresh(t *testing.T) {
 // Multi-locks that split the votes must agree on the key that breaks the tie. If no refusal names a key, a call uses
 // the key of its own request.
 func TestContestedKeyIsSmallestRefusedKey(t *testing.T) {
-	taken := func(key string) node.Reply { return node.Reply{Vote: quorum.Refused, Key: key} }
-	for want, replies := range map[string][]node.Reply{
+	taken := func(key string) protocol.Reply { return protocol.Reply{Vote: quorum.Refused, Key: key} }
+	for want, replies := range map[string][]protocol.Reply{
 		"b":   {taken("c"), taken("b"), taken(""), taken("d"), {Vote: quorum.Granted, Key: "a"}},
 		"own": {taken(""), granted, down},
 	} {
@@ -195,20 +195,20 @@ func TestAllClientsLetTheSameNodeBreakATie(t *testing.T) {
 // Each reply lists the free slots of a semaphore. The result is decided once pending replies cannot change whether
 // enough slots are free on a majority.
 func TestReadListingIsDecidedAsEarlyAsPossible(t *testing.T) {
-	free := func(slots ...int) node.Reply { return node.Reply{Vote: quorum.Granted, Free: slots} }
-	full := node.Reply{Vote: quorum.Refused}
+	free := func(slots ...int) protocol.Reply { return protocol.Reply{Vote: quorum.Granted, Free: slots} }
+	full := protocol.Reply{Vote: quorum.Refused}
 	tests := []struct {
 		name    string
-		replies []node.Reply
+		replies []protocol.Reply
 		wanted  int
 		want    bool
 	}{
-		{"enough is free on a majority", []node.Reply{free(1, 2), free(1, 2), pending}, 2, true},
-		{"the last node may supply the missing slot", []node.Reply{free(1, 2), free(1), pending}, 2, false},
-		{"the last node cannot supply enough slots", []node.Reply{free(1, 2), free(1), pending}, 3, true},
-		{"a majority has nothing", []node.Reply{full, free(), pending}, 1, true},
-		{"no majority has voted yet", []node.Reply{full, down, pending}, 1, false},
-		{"all have answered", []node.Reply{free(1), down, down}, 1, true},
+		{"enough is free on a majority", []protocol.Reply{free(1, 2), free(1, 2), pending}, 2, true},
+		{"the last node may supply the missing slot", []protocol.Reply{free(1, 2), free(1), pending}, 2, false},
+		{"the last node cannot supply enough slots", []protocol.Reply{free(1, 2), free(1), pending}, 3, true},
+		{"a majority has nothing", []protocol.Reply{full, free(), pending}, 1, true},
+		{"no majority has voted yet", []protocol.Reply{full, down, pending}, 1, false},
+		{"all have answered", []protocol.Reply{free(1), down, down}, 1, true},
 	}
 	for _, test := range tests {
 		if _, got := readListing(tallyOf(test.replies...), test.wanted); got != test.want {

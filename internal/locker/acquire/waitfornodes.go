@@ -9,7 +9,6 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/internal/locker/settings"
 	"github.com/quorumlock/redlock/internal/nodeerror"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -77,9 +76,9 @@ func isDueToQuarantine(t broadcast.Tally) bool {
 		switch {
 		case errors.Is(reply.Err, nodeerror.ErrReplicaMissing):
 			failed++ // Other clients may have found a new master that votes.
-		case reply.Behind || errors.Is(reply.Err, node.ErrQuarantine):
+		case reply.Behind || errors.Is(reply.Err, nodeerror.ErrQuarantine):
 			quarantined++
-		case reply.Err != nil && reply.Err != node.ErrWithdrawn:
+		case reply.Err != nil && reply.Err != nodeerror.ErrWithdrawn:
 			failed++
 		}
 	}

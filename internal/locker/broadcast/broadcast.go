@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
@@ -16,7 +17,7 @@ import (
 // WaitForMajority and SenderWillWait configure the broadcast. They must be called before it is sent.
 type Broadcast struct {
 	// Request is what each node gets. It must not change once it is sent, because the nodes share it.
-	Request node.Request
+	Request protocol.Request
 
 	// Start is a time before the first request was sent, on the Locker's clock. Validity counts from Start.
 	Start time.Time
@@ -58,14 +59,14 @@ type Broadcast struct {
 	majorityVoted chan struct{}
 
 	// replies has the reply of each node. It is nil until the first reply that has to be kept.
-	replies []node.Reply
+	replies []protocol.Reply
 
 	// repliesOutstanding counts the nodes that have not replied yet.
 	repliesOutstanding int
 }
 
 // Init prepares a Broadcast that is embedded in another struct, which saves an allocation.
-func (b *Broadcast) Init(g *Group, req node.Request, start time.Time, mu *sync.Mutex) {
+func (b *Broadcast) Init(g *Group, req protocol.Request, start time.Time, mu *sync.Mutex) {
 	// Votes are always judged against a validity. So a request without a TTL of its own gets the Locker's.
 	req.TTL = cmp.Or(req.TTL, g.Settings.TTL)
 	b.Request = req
@@ -84,7 +85,7 @@ func (b *Broadcast) Init(g *Group, req node.Request, start time.Time, mu *sync.M
 	b.repliesOutstanding = g.Size()
 	b.round = *quorum.NewRound(g.Size(), start, req.TTL, g.Settings.Drift(req.TTL))
 	switch req.Op {
-	case node.Extend, node.Release, node.Pass, node.Expire, node.Resume:
+	case protocol.OpExtend, protocol.OpRelease, protocol.OpHandoff, protocol.OpExpire, protocol.OpResume:
 		// These requests are about an existing lock. Their votes are counted until it is certain whether the lock
 		// is lost.
 		b.round.Certain = true
@@ -92,14 +93,14 @@ func (b *Broadcast) Init(g *Group, req node.Request, start time.Time, mu *sync.M
 }
 
 // New makes a broadcast whose validity counts from start, and whose state is guarded by mu.
-func (g *Group) New(req node.Request, start time.Time, mu *sync.Mutex) *Broadcast {
+func (g *Group) New(req protocol.Request, start time.Time, mu *sync.Mutex) *Broadcast {
 	b := new(Broadcast)
 	b.Init(g, req, start, mu)
 	return b
 }
 
 // NewGather makes a broadcast for a caller that wants the replies of all nodes, and so waits for Complete.
-func (g *Group) NewGather(req node.Request) *Broadcast {
+func (g *Group) NewGather(req protocol.Request) *Broadcast {
 	b := g.New(req, g.Clock.Now(), new(sync.Mutex))
 	b.TrackCompletion(make(chan struct{}))
 	return b
@@ -165,13 +166,13 @@ func (b *Broadcast) MajorityVoted() <-chan struct{} {
 func (b *Broadcast) Complete() <-chan struct{} { return b.complete }
 
 // ReplyHandler receives the replies to a broadcast. It must record each of them in the broadcast.
-type ReplyHandler = node.ReplyHandler
+type ReplyHandler = protocol.ReplyHandler
 
 // ReplyHandlerFunc lets a function be a ReplyHandler.
-type ReplyHandlerFunc func(i int, reply node.Reply)
+type ReplyHandlerFunc func(i int, reply protocol.Reply)
 
 // HandleReply calls f.
-func (f ReplyHandlerFunc) HandleReply(i int, reply node.Reply) { f(i, reply) }
+func (f ReplyHandlerFunc) HandleReply(i int, reply protocol.Reply) { f(i, reply) }
 
 // Send sends the request to every node, and records the replies.
 func (b *Broadcast) Send() { b.SendWith(Delivery{}) }
@@ -204,7 +205,7 @@ func (b *Broadcast) Dispatch(handler ReplyHandler, knownVotes []quorum.Vote, rep
 		redisNode, isRedis := n.(*node.Redis)
 		switch {
 		case knownVotes != nil && knownVotes[i] != quorum.Pending:
-			handler.HandleReply(i, node.Reply{Vote: knownVotes[i], Sent: true})
+			handler.HandleReply(i, protocol.Reply{Vote: knownVotes[i], Sent: true})
 		case isRedis && b.Request.Repair == repairs.Repairs(i):
 			redisNode.SendShared(&b.Request, now, handler, i)
 		default:
@@ -217,7 +218,7 @@ func (b *Broadcast) Dispatch(handler ReplyHandler, knownVotes []quorum.Vote, rep
 func (b *Broadcast) SendTo(i int, handler ReplyHandler, repair bool) {
 	req := b.Request
 	req.Repair = repair
-	b.group.Nodes[i].Send(req, func(reply node.Reply) {
+	b.group.Nodes[i].Send(req, func(reply protocol.Reply) {
 		protocol.ReplaceIfVoteless(&reply)
 		handler.HandleReply(i, reply)
 	})
@@ -233,10 +234,10 @@ type Progress struct {
 }
 
 // HandleReply records the reply of node i, which makes a Broadcast its own default ReplyHandler.
-func (b *Broadcast) HandleReply(i int, reply node.Reply) { b.Record(i, reply) }
+func (b *Broadcast) HandleReply(i int, reply protocol.Reply) { b.Record(i, reply) }
 
 // Record records the reply of node i. Each node must reply exactly once.
-func (b *Broadcast) Record(i int, reply node.Reply) Progress {
+func (b *Broadcast) Record(i int, reply protocol.Reply) Progress {
 	b.mu.Lock()
 	progress := b.RecordLocked(i, &reply, b.group.Clock.Now)
 	b.mu.Unlock()
@@ -251,9 +252,9 @@ func (b *Broadcast) Record(i int, reply node.Reply) Progress {
 //
 // now returns a time at which the reply had arrived. It is called only while the outcome is open, since reading the clock
 // costs as much as the rest.
-func (b *Broadcast) RecordLocked(i int, reply *node.Reply, now func() time.Time) Progress {
+func (b *Broadcast) RecordLocked(i int, reply *protocol.Reply, now func() time.Time) Progress {
 	if b.replies == nil && !b.mayDropLocked(reply) {
-		b.replies = make([]node.Reply, b.group.Size())
+		b.replies = make([]protocol.Reply, b.group.Size())
 	}
 	if b.replies != nil {
 		b.replies[i] = *reply
@@ -281,13 +282,13 @@ func (b *Broadcast) RecordLocked(i int, reply *node.Reply, now func() time.Time)
 
 // mayDropLocked reports whether only the vote of a reply has to be stored. A request that was withdrawn after the round
 // was won says nothing about its node, and a busy Locker has many of those.
-func (b *Broadcast) mayDropLocked(reply *node.Reply) bool {
-	isNeedless := reply.Err == node.ErrWithdrawn && b.round.Outcome() == quorum.Won
+func (b *Broadcast) mayDropLocked(reply *protocol.Reply) bool {
+	isNeedless := reply.Err == nodeerror.ErrWithdrawn && b.round.Outcome() == quorum.Won
 	return b.dropsPlainGrants && (reply.Vote == quorum.Granted || isNeedless)
 }
 
 // countVoteLocked passes the vote of node i on to the round.
-func (b *Broadcast) countVoteLocked(i int, reply *node.Reply, now func() time.Time) quorum.Step {
+func (b *Broadcast) countVoteLocked(i int, reply *protocol.Reply, now func() time.Time) quorum.Step {
 	var arrivedBy time.Time
 	if b.round.Outcome() == quorum.Undecided {
 		arrivedBy = now()
@@ -301,7 +302,7 @@ func (b *Broadcast) countVoteLocked(i int, reply *node.Reply, now func() time.Ti
 	return b.round.Reply(i, reply.Vote, arrivedBy)
 }
 
-func refusesAfterDataLoss(reply *node.Reply) bool {
+func refusesAfterDataLoss(reply *protocol.Reply) bool {
 	return reply.Vote == quorum.Refused && protocol.ExtendFoundDataLost(reply)
 }
 

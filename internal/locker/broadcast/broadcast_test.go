@@ -7,6 +7,7 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/bootclock"
 	"github.com/quorumlock/redlock/internal/locker/broadcast"
 	"github.com/quorumlock/redlock/internal/locker/settings"
+	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/node"
@@ -20,16 +21,16 @@ type grantingNode struct {
 
 func (grantingNode) Addr() string { return "granting" }
 
-func (n grantingNode) Send(req node.Request, done func(node.Reply)) {
+func (n grantingNode) Send(req protocol.Request, done func(protocol.Reply)) {
 	if n.dropsWhenDecided {
 		select {
 		case <-req.Decided:
-			done(node.Reply{Vote: quorum.Unknown, Err: node.ErrWithdrawn})
+			done(protocol.Reply{Vote: quorum.Unknown, Err: nodeerror.ErrWithdrawn})
 			return
 		default:
 		}
 	}
-	done(node.Reply{Vote: quorum.Granted, Sent: true})
+	done(protocol.Reply{Vote: quorum.Granted, Sent: true})
 }
 
 // newGroupWithSlowLastNode returns three nodes. The last one drops requests that the others have already decided.
@@ -46,7 +47,7 @@ func newGroupWithSlowLastNode() *broadcast.Group {
 func TestSlowNodeMayDropAScanButNotASurvey(t *testing.T) {
 	wantVotes := map[protocol.Op]quorum.Vote{protocol.OpScan: quorum.Unknown, protocol.OpSurvey: quorum.Granted}
 	for op, want := range wantVotes {
-		tally, err := newGroupWithSlowLastNode().GatherPages(t.Context(), func(int) node.Request { return node.Request{Op: op} })
+		tally, err := newGroupWithSlowLastNode().GatherPages(t.Context(), func(int) protocol.Request { return protocol.Request{Op: op} })
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -59,11 +60,11 @@ func TestSlowNodeMayDropAScanButNotASurvey(t *testing.T) {
 func TestDispatchLeavesKnownVotesOnTheStack(t *testing.T) {
 	group := newGroupWithSlowLastNode()
 	without := testing.AllocsPerRun(100, func() {
-		b := group.NewGather(node.Request{})
+		b := group.NewGather(protocol.Request{})
 		b.Dispatch(b, nil, quorum.Bid{})
 	})
 	with := testing.AllocsPerRun(100, func() {
-		b := group.NewGather(node.Request{})
+		b := group.NewGather(protocol.Request{})
 		b.Dispatch(b, make([]quorum.Vote, 3), quorum.Bid{})
 	})
 	if with > without {
@@ -73,10 +74,10 @@ func TestDispatchLeavesKnownVotesOnTheStack(t *testing.T) {
 
 // The lock name was copied when the application passed it. Another copy for each node would cost throughput.
 func TestNodeNeedNotCopyTheRequestOfABroadcast(t *testing.T) {
-	group := groupOf(1, func(_ int, req node.Request, _ func(node.Reply)) {
+	group := groupOf(1, func(_ int, req protocol.Request, _ func(protocol.Reply)) {
 		require.Equal(t, "allocations", testing.AllocsPerRun(1, func() { protocol.OwnMemory(&req) }), 0)
 	})
-	group.NewGather(node.Request{Key: "name"}).Send()
+	group.NewGather(protocol.Request{Key: "name"}).Send()
 }
 
 // With WaitForMajority, requests keep waiting for slow nodes until a majority has voted or can no longer vote, even if
@@ -91,7 +92,7 @@ func TestWaitForMajorityOutlastsALostRound(t *testing.T) {
 		"a majority has voted":          {replies{refused, refused, granted, pending}, false},
 		"a majority can no longer vote": {replies{refused, unsent, unsent, pending}, false},
 	} {
-		b := newBroadcast(node.Slots, len(test.replies))
+		b := newBroadcast(protocol.OpSlots, len(test.replies))
 		b.WaitForMajority()
 		recordReplies(b, test.replies)
 		require.Equal(t, name, b.StallTimeout().Lasts(), test.wantWaits)

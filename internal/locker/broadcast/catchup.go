@@ -3,7 +3,7 @@ package broadcast
 import (
 	"time"
 
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/protocol"
 )
 
 // explanation is an error that says why a node cannot catch up, with the time at which that was found.
@@ -19,7 +19,7 @@ func (g *Group) ExplainCatchUp(i int, err error) {
 }
 
 // explainedError returns the error of a reply of node i, or else a recent explanation for it.
-func (g *Group) explainedError(i int, reply *node.Reply) error {
+func (g *Group) explainedError(i int, reply *protocol.Reply) error {
 	if !reply.Behind {
 		return reply.Err
 	}

@@ -13,14 +13,14 @@ import (
 
 // Gather sends a request to every node and waits for all replies. Its error is ErrClosed, or says that
 // ctx has ended.
-func (g *Group) Gather(ctx context.Context, req node.Request) (Tally, error) {
+func (g *Group) Gather(ctx context.Context, req protocol.Request) (Tally, error) {
 	t, err := g.GatherWithin(ctx, req, settings.Forever)
 	return t, errs.OrGaveUp(ctx, err, nil)
 }
 
 // GatherWithin is like Gather, but limits the wait for silent nodes; see LimitStallTimeout. The error is ErrClosed or
 // ctx.Err().
-func (g *Group) GatherWithin(ctx context.Context, req node.Request, stallTimeout time.Duration) (Tally, error) {
+func (g *Group) GatherWithin(ctx context.Context, req protocol.Request, stallTimeout time.Duration) (Tally, error) {
 	b := g.NewGather(req)
 	b.LimitStallTimeout(stallTimeout)
 	err := g.CheckOpen(ctx)
@@ -38,28 +38,30 @@ func (g *Group) GatherWithin(ctx context.Context, req node.Request, stallTimeout
 // GatherPages sends each node its own request and waits for all replies. A node that answers a Survey or
 // a Scan in pages is asked again until the last page, and its reply then has the keys of all pages. The
 // error is ErrClosed or ctx.Err().
-func (g *Group) GatherPages(ctx context.Context, requestFor func(i int) node.Request) (Tally, error) {
+func (g *Group) GatherPages(ctx context.Context, requestFor func(i int) protocol.Request) (Tally, error) {
 	// A page may arrive after the call has returned, when ctx must not be read. The Err of a child does not read its parent.
 	paging, cancel := context.WithCancel(ctx)
 	defer cancel()
-	sendAllPages := func(n node.Node, req node.Request, done func(node.Reply)) { sendPaged(paging, n, req, nil, done) }
+	sendAllPages := func(n node.Node, req protocol.Request, done func(protocol.Reply)) {
+		sendPaged(paging, n, req, nil, done)
+	}
 	return g.gatherWith(ctx, requestFor, sendAllPages)
 }
 
 // GatherFirstPages is like GatherPages with the same request for all nodes, but asks each node only once.
-func (g *Group) GatherFirstPages(ctx context.Context, req node.Request) (Tally, error) {
-	return g.gatherWith(ctx, func(int) node.Request { return req }, node.Node.Send)
+func (g *Group) GatherFirstPages(ctx context.Context, req protocol.Request) (Tally, error) {
+	return g.gatherWith(ctx, func(int) protocol.Request { return req }, node.Node.Send)
 }
 
 // sendFunc sends a request to a node, and calls done once with the reply.
-type sendFunc func(n node.Node, req node.Request, done func(node.Reply))
+type sendFunc func(n node.Node, req protocol.Request, done func(protocol.Reply))
 
 // gatherWith asks each node through send, waits for all replies, and notes when each has come.
-func (g *Group) gatherWith(ctx context.Context, requestFor func(i int) node.Request, send sendFunc) (Tally, error) {
+func (g *Group) gatherWith(ctx context.Context, requestFor func(i int) protocol.Request, send sendFunc) (Tally, error) {
 	if err := g.CheckOpen(ctx); err != nil {
 		return Tally{}, err
 	}
-	b := g.NewGather(node.Request{})
+	b := g.NewGather(protocol.Request{})
 	repliedAt := make([]time.Time, g.Size())
 	for i, n := range g.Nodes {
 		req := requestFor(i)
@@ -69,7 +71,7 @@ func (g *Group) gatherWith(ctx context.Context, requestFor func(i int) node.Requ
 			// fallen behind may drop the Scan, so that it does not delay the caller.
 			req.Decided = b.decided
 		}
-		send(n, req, func(reply node.Reply) {
+		send(n, req, func(reply protocol.Reply) {
 			protocol.ReplaceIfVoteless(&reply)
 			repliedAt[i] = time.Now()
 			b.Record(i, reply)
@@ -85,15 +87,15 @@ func (g *Group) gatherWith(ctx context.Context, requestFor func(i int) node.Requ
 
 // sendPaged requests one page after the other, and calls done after the last. earlierKeys are the keys
 // of the pages before req.
-func sendPaged(ctx context.Context, n node.Node, req node.Request, earlierKeys []string, done func(node.Reply)) {
-	n.Send(req, func(reply node.Reply) {
+func sendPaged(ctx context.Context, n node.Node, req protocol.Request, earlierKeys []string, done func(protocol.Reply)) {
+	n.Send(req, func(reply protocol.Reply) {
 		reply.Keys = append(earlierKeys, reply.Keys...)
 		next, more := protocol.NextPage(req, &reply)
 		switch {
 		case !more:
 			done(reply)
 		case ctx.Err() != nil:
-			done(node.Reply{Vote: quorum.Unknown, Err: ctx.Err()})
+			done(protocol.Reply{Vote: quorum.Unknown, Err: ctx.Err()})
 		default:
 			sendPaged(ctx, n, next, reply.Keys, done)
 		}

@@ -12,15 +12,14 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/test/require"
-	"github.com/quorumlock/redlock/node"
 )
 
-func scanRequest(int) node.Request { return protocol.Scan{}.Request() }
+func scanRequest(int) protocol.Request { return protocol.Scan{}.Request() }
 
 // blockingCalls lists the methods that wait for the nodes or for time to pass.
 var blockingCalls = map[string]func(context.Context, *broadcast.Group) error{
 	"Gather": func(ctx context.Context, g *broadcast.Group) error {
-		_, err := g.Gather(ctx, node.Request{})
+		_, err := g.Gather(ctx, protocol.Request{})
 		return err
 	},
 	"GatherPages": func(ctx context.Context, g *broadcast.Group) error {
@@ -35,7 +34,7 @@ func TestBlockingCallsStopOnCancelOrCloseAndThenSendNothing(t *testing.T) {
 		for _, cause := range []error{context.Canceled, errs.ErrClosed} {
 			synctest.Test(t, func(t *testing.T) {
 				sent := 0
-				group := groupOf(3, func(int, node.Request, func(node.Reply)) { sent++ })
+				group := groupOf(3, func(int, protocol.Request, func(protocol.Reply)) { sent++ })
 				closing := make(chan struct{})
 				group.Closing = closing
 				ctx, cancel := context.WithCancel(t.Context())
@@ -74,11 +73,11 @@ func TestNodeMayDropAGatherOnlyAfterCancellation(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	var mayDrop <-chan struct{}
-	group := groupOf(3, func(_ int, req node.Request, done func(node.Reply)) {
+	group := groupOf(3, func(_ int, req protocol.Request, done func(protocol.Reply)) {
 		mayDrop = req.Decided
 		done(granted)
 	})
-	_, err := group.Gather(ctx, node.Request{})
+	_, err := group.Gather(ctx, protocol.Request{})
 	require.NoError(t, err)
 	require.Equal(t, "after the decision", isClosed(mayDrop), false)
 	cancel()
@@ -86,7 +85,7 @@ func TestNodeMayDropAGatherOnlyAfterCancellation(t *testing.T) {
 }
 
 // pageAfter returns the page after the request's cursor. The listing has three pages, with the keys a, ab and abb.
-func pageAfter(req node.Request) node.Reply {
+func pageAfter(req protocol.Request) protocol.Reply {
 	reply := granted
 	reply.Key = "a"
 	if cursor := protocol.ScanOf(&req).Cursor; cursor != "" {
@@ -102,7 +101,7 @@ func pageAfter(req node.Request) node.Reply {
 // The node returns the keys a, ab and abb on successive pages.
 func TestGatherPagesJoinsAllPages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		group := groupOf(1, func(_ int, req node.Request, done func(node.Reply)) {
+		group := groupOf(1, func(_ int, req protocol.Request, done func(protocol.Reply)) {
 			require.Equal(t, "a page waits out a stall", protocol.StallTimeoutOf(&req).Lasts(), true)
 			done(pageAfter(req))
 		})
@@ -117,8 +116,8 @@ func TestGatherPagesJoinsAllPages(t *testing.T) {
 func TestGatherPagesStopsAfterCancellation(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	var requests []node.Request
-	group := groupOf(1, func(_ int, req node.Request, done func(node.Reply)) {
+	var requests []protocol.Request
+	group := groupOf(1, func(_ int, req protocol.Request, done func(protocol.Reply)) {
 		requests = append(requests, req)
 		cancel()
 		done(pageAfter(req))

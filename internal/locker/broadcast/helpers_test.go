@@ -11,38 +11,38 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/broadcast"
 	"github.com/quorumlock/redlock/internal/locker/settings"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 
+	"github.com/quorumlock/redlock/internal/nodeerror"
 	_ "github.com/quorumlock/redlock/internal/test/racecrash" // This lets synctest run under -race.
 )
 
 // pending stands for a reply that has not arrived.
 var (
-	pending   = node.Reply{}
-	granted   = node.Reply{Vote: quorum.Granted, Sent: true}
-	refused   = node.Reply{Vote: quorum.Refused, Sent: true}
-	lostData  = node.Reply{Vote: quorum.Refused, Sent: true, State: protocol.StateBlank}
-	silent    = node.Reply{Vote: quorum.Unknown, Sent: true, Err: errors.New("silent")}
-	unsent    = node.Reply{Vote: quorum.Unknown, Err: errors.New("down")}
-	denied    = node.Reply{Vote: quorum.Unknown, Sent: true, Permanent: true, Err: errors.New("denied")}
-	withdrawn = node.Reply{Vote: quorum.Unknown, Err: node.ErrWithdrawn}
+	pending   = protocol.Reply{}
+	granted   = protocol.Reply{Vote: quorum.Granted, Sent: true}
+	refused   = protocol.Reply{Vote: quorum.Refused, Sent: true}
+	lostData  = protocol.Reply{Vote: quorum.Refused, Sent: true, State: protocol.StateBlank}
+	silent    = protocol.Reply{Vote: quorum.Unknown, Sent: true, Err: errors.New("silent")}
+	unsent    = protocol.Reply{Vote: quorum.Unknown, Err: errors.New("down")}
+	denied    = protocol.Reply{Vote: quorum.Unknown, Sent: true, Permanent: true, Err: errors.New("denied")}
+	withdrawn = protocol.Reply{Vote: quorum.Unknown, Err: nodeerror.ErrWithdrawn}
 )
 
-type replies = []node.Reply
+type replies = []protocol.Reply
 
 // funcNode adapts a function to node.Node.
 type funcNode struct {
 	addr string
-	send func(node.Request, func(node.Reply))
+	send func(protocol.Request, func(protocol.Reply))
 }
 
-func (n funcNode) Addr() string                                 { return n.addr }
-func (n funcNode) Send(req node.Request, done func(node.Reply)) { n.send(req, done) }
+func (n funcNode) Addr() string                                         { return n.addr }
+func (n funcNode) Send(req protocol.Request, done func(protocol.Reply)) { n.send(req, done) }
 
 // groupOf returns a group with the default settings and nodes named n1, n2 and so on. They call send on the sender's
 // goroutine.
-func groupOf(size int, send func(i int, req node.Request, done func(node.Reply))) *broadcast.Group {
+func groupOf(size int, send func(i int, req protocol.Request, done func(protocol.Reply))) *broadcast.Group {
 	s := settings.Defaults()
 	s.Resolve()
 	group := &broadcast.Group{
@@ -52,15 +52,15 @@ func groupOf(size int, send func(i int, req node.Request, done func(node.Reply))
 		NewNodeError: func(addr string, err error) error { return fmt.Errorf("%s %w", addr, err) },
 	}
 	for i := range size {
-		sendTo := func(req node.Request, done func(node.Reply)) { send(i, req, done) }
+		sendTo := func(req protocol.Request, done func(protocol.Reply)) { send(i, req, done) }
 		group.Nodes = append(group.Nodes, funcNode{addr: fmt.Sprint("n", i+1), send: sendTo})
 	}
 	return group
 }
 
 // newBroadcast makes a broadcast whose replies the test records itself.
-func newBroadcast(op node.Op, size int) *broadcast.Broadcast {
-	return groupOf(size, nil).New(node.Request{Op: op}, time.Now(), new(sync.Mutex))
+func newBroadcast(op protocol.Op, size int) *broadcast.Broadcast {
+	return groupOf(size, nil).New(protocol.Request{Op: op}, time.Now(), new(sync.Mutex))
 }
 
 // recordReplies records every reply that is not pending, and returns the resulting tally.

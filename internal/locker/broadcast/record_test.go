@@ -9,7 +9,6 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/broadcast"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/test/require"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -25,7 +24,7 @@ func TestBroadcastSignals(t *testing.T) {
 		"a majority that has failed": {replies{silent, unsent, pending}, true, true, false},
 		"all nodes":                  {replies{granted, refused, granted}, true, true, true},
 	} {
-		b := newBroadcast(node.Acquire, len(row.replies))
+		b := newBroadcast(protocol.OpAcquire, len(row.replies))
 		requestedEarly := b.MajorityVoted()
 		b.TrackCompletion(make(chan struct{}))
 		recordReplies(b, row.replies)
@@ -41,15 +40,15 @@ func TestBroadcastSignals(t *testing.T) {
 // is only NoQuorum.
 func TestOnlyAMajorityOfRefusalsLosesAnExistingLock(t *testing.T) {
 	split := replies{granted, refused, silent}
-	require.Equal(t, "acquire", recordReplies(newBroadcast(node.Acquire, 3), split).Outcome, quorum.Held)
-	for _, op := range []node.Op{node.Extend, node.Release, node.Pass, node.Expire, node.Resume} {
+	require.Equal(t, "acquire", recordReplies(newBroadcast(protocol.OpAcquire, 3), split).Outcome, quorum.Held)
+	for _, op := range []protocol.Op{protocol.OpExtend, protocol.OpRelease, protocol.OpHandoff, protocol.OpExpire, protocol.OpResume} {
 		require.Equal(t, op.String(), recordReplies(newBroadcast(op, 3), split).Outcome, quorum.NoQuorum)
 	}
 }
 
 // The columns are the outcomes of an extension by default, with ExcuseDataLoss, and with IgnoreDataLoss.
 func TestRefusalsAfterDataLoss(t *testing.T) {
-	grantedWhileEmptied := node.Reply{Vote: quorum.Granted, State: protocol.StateBlank}
+	grantedWhileEmptied := protocol.Reply{Vote: quorum.Granted, State: protocol.StateBlank}
 	for title, row := range map[string]struct {
 		replies                 replies
 		plain, excused, ignored quorum.Outcome
@@ -60,7 +59,7 @@ func TestRefusalsAfterDataLoss(t *testing.T) {
 		"a grant always counts":    {replies{grantedWhileEmptied}, quorum.Won, quorum.Won, quorum.Won},
 	} {
 		outcomeWith := func(configure func(*broadcast.Broadcast)) quorum.Outcome {
-			b := newBroadcast(node.Extend, len(row.replies))
+			b := newBroadcast(protocol.OpExtend, len(row.replies))
 			configure(b)
 			return recordReplies(b, row.replies).Outcome
 		}
@@ -80,14 +79,14 @@ func TestDropPlainGrantsKeepsRepliesNeededForErrors(t *testing.T) {
 		"a withdrawal before the win":   {replies{granted, pending, withdrawn}, true},
 		"a failure, even after the win": {replies{granted, granted, silent}, true},
 	} {
-		b := newBroadcast(node.Acquire, 3)
+		b := newBroadcast(protocol.OpAcquire, 3)
 		b.DropPlainGrants()
 		require.Equal(t, title+" is kept", recordReplies(b, row.replies).Replies[2].Vote != quorum.Pending, row.keepsLast)
 	}
 }
 
 func TestClockIsReadOnlyWhileTheOutcomeIsOpen(t *testing.T) {
-	b := newBroadcast(node.Acquire, 5)
+	b := newBroadcast(protocol.OpAcquire, 5)
 	readings := 0
 	for i := range 5 {
 		b.RecordLocked(i, &granted, func() time.Time {
@@ -102,7 +101,7 @@ func TestClockIsReadOnlyWhileTheOutcomeIsOpen(t *testing.T) {
 func TestStallTimeoutIsLimitedByTheTTLTheSettingAndTheSender(t *testing.T) {
 	group := groupOf(3, nil)
 	limitFor := func(ttl, ofSender time.Duration) time.Duration {
-		b := group.New(node.Request{TTL: ttl}, time.Now(), new(sync.Mutex))
+		b := group.New(protocol.Request{TTL: ttl}, time.Now(), new(sync.Mutex))
 		b.LimitStallTimeout(ofSender)
 		return protocol.StallTimeoutOf(&b.Request).Limit
 	}
@@ -111,12 +110,12 @@ func TestStallTimeoutIsLimitedByTheTTLTheSettingAndTheSender(t *testing.T) {
 	require.Equal(t, "a sender with a lower limit", limitFor(time.Hour, time.Second), time.Second)
 
 	group.Settings.StallTimeout = 0
-	require.Equal(t, "without a stall timeout", protocol.StallTimeoutOf(&group.NewGather(node.Request{}).Request), nil)
+	require.Equal(t, "without a stall timeout", protocol.StallTimeoutOf(&group.NewGather(protocol.Request{}).Request), nil)
 }
 
 func TestRoundMustEndWithinTheShortestQuarantine(t *testing.T) {
 	group := groupOf(3, nil)
-	b := group.NewGather(node.Request{TTL: time.Hour})
+	b := group.NewGather(protocol.Request{TTL: time.Hour})
 	end := b.Start.Add(group.Settings.MinQuarantine - group.Settings.Drift(group.Settings.MinQuarantine))
 	require.Equal(t, "just before the end", b.WithinQuarantine(end.Add(-1)), true)
 	require.Equal(t, "at the end", b.WithinQuarantine(end), false)
@@ -135,13 +134,13 @@ func TestSendWithAdaptsRequestToEachNode(t *testing.T) {
 
 	for _, row := range []struct{ groupAllows, senderWaits bool }{{true, true}, {true, false}, {false, true}} {
 		var sent []string
-		group := groupOf(3, func(i int, req node.Request, done func(node.Reply)) {
+		group := groupOf(3, func(i int, req protocol.Request, done func(protocol.Reply)) {
 			sent = append(sent, fmt.Sprint(i, req.Repair))
 			require.Equal(t, fmt.Sprintf("%+v: direct", row), protocol.AllowsDirectSend(&req), row.groupAllows && row.senderWaits)
 			done(granted)
 		})
 		group.SendsDirectly = row.groupAllows
-		b := group.NewGather(node.Request{})
+		b := group.NewGather(protocol.Request{})
 		if row.senderWaits {
 			b.SenderWillWait()
 		}

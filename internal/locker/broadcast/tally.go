@@ -9,7 +9,7 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/internal/locker/settings"
 	"github.com/quorumlock/redlock/internal/nodeerror"
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -22,7 +22,7 @@ type Tally struct {
 
 	// Replies has the reply of each node. A reply is zero if it has not arrived, or if the broadcast has
 	// dropped it (DropPlainGrants).
-	Replies []node.Reply
+	Replies []protocol.Reply
 
 	// RepliedAt has the time at which the reply of each node was complete. Only GatherPages and GatherFirstPages set it.
 	RepliedAt []time.Time
@@ -37,7 +37,7 @@ func (b *Broadcast) Tally() Tally {
 	t := Tally{
 		Outcome: b.round.Outcome(),
 		Votes:   make([]quorum.Vote, b.group.Size()),
-		Replies: make([]node.Reply, b.group.Size()),
+		Replies: make([]protocol.Reply, b.group.Size()),
 		group:   b.group,
 	}
 	copy(t.Replies, b.replies)
@@ -48,7 +48,7 @@ func (b *Broadcast) Tally() Tally {
 }
 
 // TallyOf makes a Tally, without an outcome, from one reply of each node.
-func (g *Group) TallyOf(replies []node.Reply) Tally {
+func (g *Group) TallyOf(replies []protocol.Reply) Tally {
 	t := Tally{Votes: make([]quorum.Vote, g.Size()), Replies: replies, group: g}
 	for i, reply := range replies {
 		t.Votes[i] = reply.Vote
@@ -64,12 +64,12 @@ func (t Tally) Count(vote quorum.Vote) int {
 // MajorityUnsent reports whether the request could not even be sent to a majority, as happens when the circuit
 // breakers of too many nodes are open.
 func (t Tally) MajorityUnsent() bool {
-	return !IsMajority(t.Replies, func(r *node.Reply) bool { return r.Err == nil || r.Sent })
+	return !IsMajority(t.Replies, func(r *protocol.Reply) bool { return r.Err == nil || r.Sent })
 }
 
 // MajoritySlotMoving reports whether a majority has rejected the request because the hash slot of its key is moving.
 func (t Tally) MajoritySlotMoving() bool {
-	return IsMajority(t.Replies, func(r *node.Reply) bool {
+	return IsMajority(t.Replies, func(r *protocol.Reply) bool {
 		return errors.Is(nodeerror.ForHashSlot(r.Err), nodeerror.ErrSlotMoving)
 	})
 }
@@ -77,7 +77,7 @@ func (t Tally) MajoritySlotMoving() bool {
 // FailedPermanently reports whether a retry cannot succeed: so many nodes have a permanent fault that no
 // majority is left.
 func (t Tally) FailedPermanently() bool {
-	return !IsMajority(t.Replies, func(r *node.Reply) bool { return !r.Permanent })
+	return !IsMajority(t.Replies, func(r *protocol.Reply) bool { return !r.Permanent })
 }
 
 // TooFewVoted reports whether so many nodes have failed to vote that the others are no majority.
@@ -90,7 +90,7 @@ func (t Tally) TooFewVoted() bool {
 func (t Tally) NodeErrors() []error {
 	var nodeErrors []error
 	for i, reply := range t.Replies {
-		if reply.Err != nil && reply.Err != node.ErrWithdrawn {
+		if reply.Err != nil && reply.Err != nodeerror.ErrWithdrawn {
 			nodeErrors = append(nodeErrors, t.group.NodeError(i, t.group.explainedError(i, &reply)))
 		}
 	}
@@ -155,7 +155,7 @@ func (t Tally) TimeUntilQuarantinesEnd() time.Duration {
 	var quarantines []time.Duration
 	for i, vote := range t.Votes {
 		reply := &t.Replies[i]
-		if vote == quorum.Unknown && errors.Is(reply.Err, node.ErrQuarantine) {
+		if vote == quorum.Unknown && errors.Is(reply.Err, nodeerror.ErrQuarantine) {
 			quarantines = append(quarantines, reply.Left)
 		}
 	}

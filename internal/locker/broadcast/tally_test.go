@@ -12,18 +12,18 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/internal/locker/settings"
 	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/test/require"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
 
 // ofThree and ofFour are the numbers of matching replies that make the condition true. Ruling out a majority takes half
 // of an even number of nodes, whereas forming one takes more.
 func TestTallyConditionThresholds(t *testing.T) {
-	moving := node.Reply{Vote: quorum.Unknown, Sent: true, Err: nodeerror.ErrSlotMoving}
+	moving := protocol.Reply{Vote: quorum.Unknown, Sent: true, Err: nodeerror.ErrSlotMoving}
 	for name, row := range map[string]struct {
 		condition       func(broadcast.Tally) bool
-		matching        node.Reply
+		matching        protocol.Reply
 		others          replies
 		ofThree, ofFour int
 	}{
@@ -74,11 +74,13 @@ func TestRoundErrorSaysWhatWentWrongAndWhere(t *testing.T) {
 
 func TestTimeUntilFree(t *testing.T) {
 	const s, ms = time.Second, time.Millisecond
-	heldFor := func(left time.Duration) node.Reply {
-		return node.Reply{Vote: quorum.Refused, Holder: "other", Left: left}
+	heldFor := func(left time.Duration) protocol.Reply {
+		return protocol.Reply{Vote: quorum.Refused, Holder: "other", Left: left}
 	}
-	fullFor := func(left time.Duration) node.Reply { return node.Reply{Vote: quorum.Refused, Now: 1, Left: left} }
-	failedWithHolder := node.Reply{Vote: quorum.Unknown, Holder: "other", Left: s}
+	fullFor := func(left time.Duration) protocol.Reply {
+		return protocol.Reply{Vote: quorum.Refused, Now: 1, Left: left}
+	}
+	failedWithHolder := protocol.Reply{Vote: quorum.Unknown, Holder: "other", Left: s}
 	for title, row := range map[string]struct {
 		replies replies
 		want    time.Duration
@@ -98,8 +100,8 @@ func TestTimeUntilFree(t *testing.T) {
 
 func TestTimeUntilQuarantinesEnd(t *testing.T) {
 	const s = time.Second
-	quarantinedFor := func(left time.Duration) node.Reply {
-		return node.Reply{Vote: quorum.Unknown, Err: node.ErrQuarantine, Left: left}
+	quarantinedFor := func(left time.Duration) protocol.Reply {
+		return protocol.Reply{Vote: quorum.Unknown, Err: nodeerror.ErrQuarantine, Left: left}
 	}
 	for title, row := range map[string]struct {
 		replies replies
@@ -117,7 +119,7 @@ func TestTimeUntilQuarantinesEnd(t *testing.T) {
 
 func TestExplanationOfACatchUpLastsForOneQuarantine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		behind := node.Reply{Vote: quorum.Unknown, Behind: true, Err: errors.New("behind")}
+		behind := protocol.Reply{Vote: quorum.Unknown, Behind: true, Err: errors.New("behind")}
 		group := groupOf(3, nil)
 		tally := group.TallyOf(replies{behind, behind, silent})
 		group.ExplainCatchUp(0, errors.New("explained"))

@@ -6,7 +6,6 @@ import (
 
 	"github.com/quorumlock/redlock/internal/locker/broadcast"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -46,7 +45,7 @@ type Bid struct {
 }
 
 // NewBid prepares req for sending to all nodes. If a majority grants it, the validity counts from start.
-func (r *Registry) NewBid(req node.Request, start time.Time, claims []*Claim) *Bid {
+func (r *Registry) NewBid(req protocol.Request, start time.Time, claims []*Claim) *Bid {
 	b := new(Bid)
 	b.Claims = append(b.roomForOneClaim[:0], claims...)
 	b.Init(r.group, req, start, claims[0].mu)
@@ -71,20 +70,20 @@ func (b *Bid) RollBack() {
 }
 
 // HandleReply records the reply of node i in the broadcast and in the claims.
-func (b *Bid) HandleReply(i int, reply node.Reply) {
-	if b.Request.Op == node.Extend && reply.Vote == quorum.Granted {
+func (b *Bid) HandleReply(i int, reply protocol.Reply) {
+	if b.Request.Op == protocol.OpExtend && reply.Vote == quorum.Granted {
 		b.Claims[0].extendsAloneOn.remove(i)
 	}
 	b.recordReply(i, &reply, b.Claims[0].registry.group.Clock.Now)
 }
 
 // recordReply is HandleReply with another source of the time; see [broadcast.Broadcast.RecordLocked].
-func (b *Bid) recordReply(i int, reply *node.Reply, now func() time.Time) {
+func (b *Bid) recordReply(i int, reply *protocol.Reply, now func() time.Time) {
 	first := b.Claims[0]
 	first.mu.Lock()
 	counted := reply
 	if b.OnRepairBlocked != nil && b.isBlockedRepair(i, reply) {
-		counted = &node.Reply{Vote: quorum.Unknown, Sent: true, Holder: reply.Holder, Err: errRepairBlocked}
+		counted = &protocol.Reply{Vote: quorum.Unknown, Sent: true, Holder: reply.Holder, Err: errRepairBlocked}
 		b.OnRepairBlocked()
 	}
 	progress := b.RecordLocked(i, counted, now)
@@ -110,13 +109,13 @@ func (b *Bid) recordReply(i int, reply *node.Reply, now func() time.Time) {
 
 // recordInClaimsLocked records the reply of node i for each value of the request. It returns the claims of the
 // values that were already released, but that the node may have set again.
-func (b *Bid) recordInClaimsLocked(i int, reply *node.Reply) (setAfterRelease []*Claim) {
+func (b *Bid) recordInClaimsLocked(i int, reply *protocol.Reply) (setAfterRelease []*Claim) {
 	answer := quorum.Answer{
 		Vote:     reply.Vote,
 		Token:    reply.Token,
 		Repaired: reply.Repaired,
 		// A Resume that was not sent leaves the old value on the node, so the release must still go there.
-		Unsent: !reply.Sent && b.Request.Op != node.Resume,
+		Unsent: !reply.Sent && b.Request.Op != protocol.OpResume,
 	}
 	if (reply.Repeated || b.followsFailedRound) && reply.Vote == quorum.Refused {
 		answer.Vote = quorum.Unknown // An earlier request may still set the value (R5).
@@ -138,8 +137,8 @@ func (b *Bid) recordInClaimsLocked(i int, reply *node.Reply) (setAfterRelease []
 // late the reply is. A release is sent only after the acquire, and the Locker's own nodes keep that order among the
 // requests that are answered. The case is frequent: a briefly held lock is unlocked before the slowest nodes have
 // granted it.
-func (b *Bid) precededRelease(reply *node.Reply) bool {
-	isAcquire := b.Request.Op == node.Acquire || b.Request.Op == node.AcquireAll
+func (b *Bid) precededRelease(reply *protocol.Reply) bool {
+	isAcquire := b.Request.Op == protocol.OpAcquire || b.Request.Op == protocol.OpAcquireAll
 	return isAcquire && reply.Vote == quorum.Granted && len(b.Claims[0].registry.group.OwnedNodes) > 0
 }
 

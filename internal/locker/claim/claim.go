@@ -8,7 +8,6 @@ import (
 
 	"github.com/quorumlock/redlock/internal/locker/broadcast"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -17,7 +16,7 @@ type Claim struct {
 	registry *Registry
 
 	// firstRequest is the Acquire or Resume that sets the value. For a stored value it is the Extend or Release.
-	firstRequest node.Request
+	firstRequest protocol.Request
 
 	// releaseFinished is closed when every node has answered the release. With a MinHold, it also waits until the
 	// placeholder keys that keep the name taken have been confirmed or deleted.
@@ -100,7 +99,7 @@ type Claim struct {
 }
 
 // New starts a Claim for the key and value in firstRequest, which has not been sent yet. mu will guard the Claim.
-func (r *Registry) New(firstRequest node.Request, mu *sync.Mutex) *Claim {
+func (r *Registry) New(firstRequest protocol.Request, mu *sync.Mutex) *Claim {
 	c := &Claim{
 		registry:        r,
 		firstRequest:    firstRequest,
@@ -141,7 +140,7 @@ func (c *Claim) MayBeListedLocked() bool {
 }
 
 // FirstRequest returns the request with which the claim was made.
-func (c *Claim) FirstRequest() node.Request { return c.firstRequest }
+func (c *Claim) FirstRequest() protocol.Request { return c.firstRequest }
 
 // Key returns the key of the claim.
 func (c *Claim) Key() string { return c.firstRequest.Key }
@@ -231,7 +230,7 @@ func (c *Claim) replacedValue() string { return protocol.ResumeOf(&c.firstReques
 
 // withPreparedArguments returns req with the arguments that were already encoded for the first request. Reusing them
 // saves allocations.
-func (c *Claim) withPreparedArguments(req node.Request) node.Request {
+func (c *Claim) withPreparedArguments(req protocol.Request) protocol.Request {
 	protocol.ReusePrepared(&req, &c.firstRequest)
 	return req
 }

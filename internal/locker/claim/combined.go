@@ -15,11 +15,11 @@ import (
 type combinedExtension struct {
 	group   *broadcast.Group
 	bids    []*Bid
-	request node.Request
+	request protocol.Request
 }
 
 func newCombinedExtension(group *broadcast.Group, bids []*Bid, repair bool) *combinedExtension {
-	extends := make([]*node.Request, len(bids))
+	extends := make([]*protocol.Request, len(bids))
 	for i, b := range bids {
 		extends[i] = &b.Request
 	}
@@ -66,7 +66,7 @@ func (e *combinedExtension) sendTo(i int) {
 		redisNode.SendShared(&e.request, time.Now(), e, i)
 		return
 	}
-	e.group.Nodes[i].Send(e.request, func(reply node.Reply) { e.HandleReply(i, reply) })
+	e.group.Nodes[i].Send(e.request, func(reply protocol.Reply) { e.HandleReply(i, reply) })
 }
 
 // HandleReply gives each bid its part of the reply of node i.
@@ -74,7 +74,7 @@ func (e *combinedExtension) sendTo(i int) {
 // One key can fail the whole request, for example after a change of the ACL. Each lock of the request is then
 // extended alone on this node, until the node grants that. Asking again within this round could let a server vote
 // twice, under two addresses (R8).
-func (e *combinedExtension) HandleReply(i int, reply node.Reply) {
+func (e *combinedExtension) HandleReply(i int, reply protocol.Reply) {
 	arrivedBy := e.group.Clock.Now()
 	now := func() time.Time { return arrivedBy }
 	for index, b := range e.bids {

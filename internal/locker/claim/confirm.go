@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/locker/broadcast"
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -47,7 +47,7 @@ func (r *Refusal) HeldByAnother() bool { return r.Tally.Outcome == quorum.Held }
 // Outage reports whether the attempt has failed because too few nodes work. A node counts as working if it rejects
 // only this request, for example for lack of permission on the key.
 func (r *Refusal) Outage() bool {
-	works := func(reply *node.Reply) bool { return reply.Err == nil || reply.Permanent && reply.Sent }
+	works := func(reply *protocol.Reply) bool { return reply.Err == nil || reply.Permanent && reply.Sent }
 	return r.Tally.Replies != nil && !broadcast.IsMajority(r.Tally.Replies, works)
 }
 

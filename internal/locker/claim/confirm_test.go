@@ -9,7 +9,6 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/test/require"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -60,7 +59,7 @@ func TestOutageRequiresAMajorityOfUnusableNodes(t *testing.T) {
 func TestMultiLockRefusalNamesEachHeldLockOnce(t *testing.T) {
 	runWithNodes(t, "sorted", 5, func(f *fixture) {
 		bid := f.sendBid(protocol.Acquire{TTL: shortTTL}.Request())
-		tally := f.group.TallyOf([]node.Reply{
+		tally := f.group.TallyOf([]protocol.Reply{
 			{Vote: quorum.Refused, Key: "b"}, {Vote: quorum.Refused, Key: "a"}, {Vote: quorum.Refused, Key: "b"},
 			{Vote: quorum.Refused}, {Vote: quorum.Granted, Key: "c"},
 		})
@@ -85,7 +84,7 @@ func TestWriteBackAsksOnlyNodesThatMayNeedTheToken(t *testing.T) {
 		runWithNodes(t, after.String(), 5, func(f *fixture) {
 			bid := f.sendBid(protocol.Acquire{TTL: time.Minute}.Request())
 			for i, token := range []uint64{9, 7, 7} {
-				f.nodes[i].answer(node.Reply{Vote: quorum.Granted, Sent: true, Token: token})
+				f.nodes[i].answer(protocol.Reply{Vote: quorum.Granted, Sent: true, Token: token})
 			}
 			f.answer("...RS")
 			time.Sleep(after)
@@ -107,7 +106,7 @@ func TestLaterProposalsExceedAGrantedToken(t *testing.T) {
 	runWithNodes(t, "ahead of the clock", 1, func(f *fixture) {
 		const token = 1 << 60
 		bid := f.sendBid(protocol.Acquire{TTL: shortTTL}.Request())
-		f.nodes[0].answer(node.Reply{Vote: quorum.Granted, Token: token})
+		f.nodes[0].answer(protocol.Reply{Vote: quorum.Granted, Token: token})
 		require.NoError(f, bid.Confirm(f.await))
 		require.Equal(f, "proposal", f.HandoffRequest(protocol.Release{}, claim.Successor{}).Token, token+1)
 	})

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 )
 
 // NewDowngradeLocked prepares the request that replaces this writer's value by a new reader's value. Send it with
@@ -45,7 +44,7 @@ func (b *Bid) NextDowngradeRoundLocked(ttl time.Duration, start time.Time) *Bid 
 }
 
 // newDowngradeBidLocked prepares a request that sets this reader's value.
-func (c *Claim) newDowngradeBidLocked(req node.Request, start time.Time) *Bid {
+func (c *Claim) newDowngradeBidLocked(req protocol.Request, start time.Time) *Bid {
 	c.replacedWriterClaim.delayReleaseLocked()
 	c.delayReleaseLocked()
 	return c.registry.NewBid(req, start, []*Claim{c})

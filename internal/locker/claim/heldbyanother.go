@@ -10,7 +10,8 @@ import (
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/locker/broadcast"
 	"github.com/quorumlock/redlock/internal/locker/errs"
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -65,7 +66,7 @@ func (r *Registry) takenNames(t broadcast.Tally) []string {
 }
 
 // ShowsDataKey reports whether the reply to an acquire request or to the poll of a lock has found a data key.
-func ShowsDataKey(reply *node.Reply) bool {
+func ShowsDataKey(reply *protocol.Reply) bool {
 	if reply.Holder == "" {
 		// The value may be the empty string. A poll reports no expiry for a free lock too.
 		return reply.Left == noExpiry && len(reply.Free) == 0
@@ -75,14 +76,14 @@ func ShowsDataKey(reply *node.Reply) bool {
 
 // blockingDataKey returns a reply that shows a data key. It returns nil if a majority of the nodes is usable, because
 // the lock can then be acquired once its holder releases it. A node is usable if it has no data key and no error.
-func blockingDataKey(t broadcast.Tally) *node.Reply {
-	var found *node.Reply
+func blockingDataKey(t broadcast.Tally) *protocol.Reply {
+	var found *protocol.Reply
 	usableNodes := 0
 	for i := range t.Replies {
 		switch reply := &t.Replies[i]; {
 		case ShowsDataKey(reply):
 			found = reply
-		case reply.Err == nil || reply.Err == node.ErrWithdrawn:
+		case reply.Err == nil || reply.Err == nodeerror.ErrWithdrawn:
 			usableNodes++
 		}
 	}

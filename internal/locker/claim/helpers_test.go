@@ -25,6 +25,7 @@ import (
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 
+	"github.com/quorumlock/redlock/internal/nodeerror"
 	_ "github.com/quorumlock/redlock/internal/test/racecrash" // This lets synctest run under -race.
 )
 
@@ -35,13 +36,13 @@ const (
 )
 
 // replyByLetter lets a test write the replies of all nodes as one string. A dot means that a node does not reply yet.
-var replyByLetter = map[rune]node.Reply{
+var replyByLetter = map[rune]protocol.Reply{
 	'G': {Vote: quorum.Granted, Sent: true},
 	'R': {Vote: quorum.Refused, Sent: true},
 	'A': {Vote: quorum.Refused, Sent: true, Repeated: true},
 	'E': {Vote: quorum.Refused, Sent: true, State: protocol.StateBlank},
 	'S': {Vote: quorum.Unknown, Sent: true, Err: errors.New("silent")},
-	'Q': {Vote: quorum.Unknown, Sent: true, Err: node.ErrQuarantine},
+	'Q': {Vote: quorum.Unknown, Sent: true, Err: nodeerror.ErrQuarantine},
 	'D': {Vote: quorum.Unknown, Err: errors.New("down")},
 	'P': {Vote: quorum.Unknown, Sent: true, Permanent: true, Err: errors.New("denied")},
 	'W': {Vote: quorum.Unknown, Permanent: true, Err: errors.New("wrong password")},
@@ -51,18 +52,18 @@ var replyByLetter = map[rune]node.Reply{
 type manualNode struct {
 	// isQuarantined determines the reply to OpMark, which is the only request that the node answers by itself.
 	isQuarantined bool
-	publish       func(node.Message)
+	publish       func(protocol.Message)
 
 	mu         sync.Mutex
-	unseen     []node.Request
-	unanswered []func(node.Reply)
+	unseen     []protocol.Request
+	unanswered []func(protocol.Reply)
 }
 
 func (n *manualNode) Addr() string { return "manual" }
 
-func (n *manualNode) Send(req node.Request, done func(node.Reply)) {
+func (n *manualNode) Send(req protocol.Request, done func(protocol.Reply)) {
 	if req.Op == protocol.OpMark {
-		done(node.Reply{Vote: protocol.GrantedIf(!n.isQuarantined)})
+		done(protocol.Reply{Vote: protocol.GrantedIf(!n.isQuarantined)})
 		return
 	}
 	n.mu.Lock()
@@ -71,13 +72,13 @@ func (n *manualNode) Send(req node.Request, done func(node.Reply)) {
 	n.unanswered = append(n.unanswered, done)
 }
 
-func (n *manualNode) Listen(_ string, onMessage func(node.Message), _ func(bool)) (stop func(), ok bool) {
+func (n *manualNode) Listen(_ string, onMessage func(protocol.Message), _ func(bool)) (stop func(), ok bool) {
 	n.publish = onMessage
 	return func() {}, true
 }
 
 // answer replies to the oldest unanswered request, if there is one.
-func (n *manualNode) answer(reply node.Reply) {
+func (n *manualNode) answer(reply protocol.Reply) {
 	n.mu.Lock()
 	if len(n.unanswered) == 0 {
 		n.mu.Unlock()
@@ -90,7 +91,7 @@ func (n *manualNode) answer(reply node.Reply) {
 }
 
 // takeRequests returns the requests since its last call.
-func (n *manualNode) takeRequests() []node.Request {
+func (n *manualNode) takeRequests() []protocol.Request {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	requests := n.unseen
@@ -100,7 +101,7 @@ func (n *manualNode) takeRequests() []node.Request {
 
 type noWaiters struct{}
 
-func (noWaiters) HandleMessage(int, node.Message) (used bool) { return false }
+func (noWaiters) HandleMessage(int, protocol.Message) (used bool) { return false }
 
 // fixture is a Registry with the default settings. The test supplies the replies of its nodes.
 type fixture struct {
@@ -151,7 +152,7 @@ func refuseToDial(context.Context, string, string) (net.Conn, error) {
 // than received them from the application. Requests still go to the manual nodes.
 func (f *fixture) useLockerCreatedNodesOf(client redis.UniversalClient) {
 	f.Cleanup(func() { _ = client.Close() })
-	rules := node.Rules{MaxTTL: shortTTL, N: len(f.nodes), BestEffort: f.group.Settings.BestEffort}
+	rules := protocol.Rules{MaxTTL: shortTTL, N: len(f.nodes), BestEffort: f.group.Settings.BestEffort}
 	for range f.nodes {
 		owned := node.New(client, node.Options{Timeout: time.Second, Rules: rules})
 		f.Cleanup(owned.Close)
@@ -175,7 +176,7 @@ func (f *fixture) answer(letters string) {
 }
 
 // sendBid sends the first request of a new claim.
-func (f *fixture) sendBid(req node.Request) *claim.Bid {
+func (f *fixture) sendBid(req protocol.Request) *claim.Bid {
 	c := f.New(req, new(sync.Mutex))
 	f.Track(c)
 	bid := f.NewBid(c.FirstRequest(), time.Now(), []*claim.Claim{c})
@@ -217,7 +218,7 @@ func (f *fixture) takeSent() string {
 	return strings.Join(byNode, " | ")
 }
 
-func describe(req node.Request) string {
+func describe(req protocol.Request) string {
 	verb := req.Op.String()
 	switch {
 	case req.Op == protocol.OpExpire:

@@ -8,7 +8,6 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/broadcast"
 	"github.com/quorumlock/redlock/internal/locker/waiting"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 )
 
 // ErrRevoked is the reason for the loss of a lock whose value a ForceUnlock has deleted.
@@ -123,25 +122,25 @@ func (c *Claim) NextWaiter() (best string, mostNodes int) {
 // HandleMessage records a message from node i. It returns false for a Free message, which is meant for a waiter.
 // It also returns false for the handoff of another key. Older clients can cause that, because they use one queue
 // for both "{name}" and "name".
-func (in *inbox) HandleMessage(i int, message node.Message) (used bool) {
+func (in *inbox) HandleMessage(i int, message protocol.Message) (used bool) {
 	c := in.claim
-	if message.Kind == node.Free || message.Kind == node.Granted && message.Key != c.Key() {
+	if message.Kind == protocol.MessageFree || message.Kind == protocol.MessageGranted && message.Key != c.Key() {
 		return false
 	}
 	c.mu.Lock()
 	switch message.Kind {
-	case node.Granted:
+	case protocol.MessageGranted:
 		// The lock is already held through a majority. The age of this message is unknown, so it does not prove
 		// that the node still stores the token (R10).
 		in.reportsByNode[i].nextWaiter = message.Next
 		c.presence.Handed(i, 0)
-	case node.Waits:
+	case protocol.MessageWaits:
 		in.reportsByNode[i].nextWaiter = message.Next
-	case node.Forced:
+	case protocol.MessageForced:
 		in.reportsByNode[i].forceUnlocked = true
 	}
 	c.mu.Unlock()
-	if message.Kind == node.Forced {
+	if message.Kind == protocol.MessageForced {
 		in.reportForceUnlock()
 	}
 	return true
@@ -168,6 +167,6 @@ type detachedValue struct {
 }
 
 // HandleMessage consumes the late messages about the handoff.
-func (d detachedValue) HandleMessage(_ int, message node.Message) (used bool) {
-	return message.Kind == node.Granted && message.Key == d.key
+func (d detachedValue) HandleMessage(_ int, message protocol.Message) (used bool) {
+	return message.Kind == protocol.MessageGranted && message.Key == d.key
 }

@@ -8,8 +8,8 @@ import (
 
 	"github.com/quorumlock/redlock/internal/locker/claim"
 	"github.com/quorumlock/redlock/internal/locker/waiting"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/test/require"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -30,8 +30,8 @@ func (f *fixture) claimFromTwoOfThreeHandoffs(ttl time.Duration) *claim.Claim {
 	return f.FromGrant(&waiting.Grant{Key: "x", Value: "value", TTL: ttl, Nodes: []waiting.NodeGrant{reported, reported, {}}})
 }
 
-func (f *fixture) publish(i int, kind node.MessageKind, key string, c *claim.Claim) {
-	f.nodes[i].publish(node.Message{Kind: kind, Key: key, Value: c.Value()})
+func (f *fixture) publish(i int, kind protocol.MessageKind, key string, c *claim.Claim) {
+	f.nodes[i].publish(protocol.Message{Kind: kind, Key: key, Value: c.Value()})
 }
 
 // The claim is for the key x. If no claim consumes a message, the Locker must pass the announced lock on with a
@@ -49,17 +49,17 @@ func TestClaimConsumesOnlyMessagesAboutItsOwnKey(t *testing.T) {
 	}
 	for title, row := range map[string]struct {
 		prepare   func(*claim.Claim)
-		kind      node.MessageKind
+		kind      protocol.MessageKind
 		key, want string
 	}{
-		"held: a late handoff":           {keep, node.Granted, "x", "-"},
-		"held: a handoff of another key": {keep, node.Granted, "{x}", "release"},
-		"held: a free lock":              {keep, node.Free, "x", "poll"},
-		"released":                       {release, node.Granted, "x", "release"},
-		"detached: a late handoff":       {detachAndWait(longTTL - 1), node.Granted, "x", "-"},
-		"detached: another key":          {detachAndWait(0), node.Granted, "{x}", "release"},
-		"detached: a free lock":          {detachAndWait(0), node.Free, "x", "poll"},
-		"detached, and the key is gone":  {detachAndWait(longTTL), node.Granted, "x", "release"},
+		"held: a late handoff":           {keep, protocol.MessageGranted, "x", "-"},
+		"held: a handoff of another key": {keep, protocol.MessageGranted, "{x}", "release"},
+		"held: a free lock":              {keep, protocol.MessageFree, "x", "poll"},
+		"released":                       {release, protocol.MessageGranted, "x", "release"},
+		"detached: a late handoff":       {detachAndWait(longTTL - 1), protocol.MessageGranted, "x", "-"},
+		"detached: another key":          {detachAndWait(0), protocol.MessageGranted, "{x}", "release"},
+		"detached: a free lock":          {detachAndWait(0), protocol.MessageFree, "x", "poll"},
+		"detached, and the key is gone":  {detachAndWait(longTTL), protocol.MessageGranted, "x", "release"},
 	} {
 		runWithNodes(t, title, 3, func(f *fixture) {
 			c := f.claimFromTwoOfThreeHandoffs(longTTL)
@@ -76,7 +76,7 @@ func TestHandoffCountsOnTheNodesThatHaveReportedIt(t *testing.T) {
 		c := f.claimFromTwoOfThreeHandoffs(shortTTL)
 		require.Equal(f, "granted", fmt.Sprint(c.EverGrantedLocked()), "[true true false]")
 		require.Equal(f, "on all nodes", c.IsOnAllNodesLocked(), false)
-		f.publish(2, node.Granted, "x", c)
+		f.publish(2, protocol.MessageGranted, "x", c)
 		require.Equal(f, "on all nodes", c.IsOnAllNodesLocked(), true)
 	})
 }
@@ -87,7 +87,7 @@ func TestLateHandoffMessageDoesNotProveTheToken(t *testing.T) {
 	runWithNodes(t, "the token is written back", 3, func(f *fixture) {
 		reports := []waiting.NodeGrant{{MessageReceived: true, Token: 6}, {MessageReceived: true, Token: 7}, {}}
 		c := f.FromGrant(&waiting.Grant{Key: "x", Value: "value", TTL: shortTTL, Nodes: reports})
-		f.nodes[2].publish(node.Message{Kind: node.Granted, Key: "x", Value: c.Value(), Token: 7})
+		f.nodes[2].publish(protocol.Message{Kind: protocol.MessageGranted, Key: "x", Value: c.Value(), Token: 7})
 		bid := f.NewBid(c.FirstRequest(), time.Now(), []*claim.Claim{c})
 		bid.SendWithKnownVotes([]quorum.Vote{quorum.Granted, quorum.Granted, quorum.Unknown})
 		confirmed := startCall(func() error { return bid.Confirm(f.await) })
@@ -106,11 +106,11 @@ func TestNextWaiterIsTheOneThatMostNodesName(t *testing.T) {
 	})
 	// Each key lists the next waiter according to each of the three nodes.
 	for named, want := range map[string]string{"a,b,b": "b", "b,b,a": "b", ",,a": "a", "a,b,": "a", ",,": ""} {
-		for _, kind := range []node.MessageKind{node.Waits, node.Granted} {
+		for _, kind := range []protocol.MessageKind{protocol.MessageWaits, protocol.MessageGranted} {
 			runWithNodes(t, named, 3, func(f *fixture) {
 				c := f.claimFromTwoOfThreeHandoffs(shortTTL)
 				for i, next := range strings.Split(named, ",") {
-					f.nodes[i].publish(node.Message{Kind: kind, Key: "x", Value: c.Value(), Next: next})
+					f.nodes[i].publish(protocol.Message{Kind: kind, Key: "x", Value: c.Value(), Next: next})
 				}
 				next, _ := c.NextWaiter()
 				require.Equal(f, "next", next, want)
@@ -129,31 +129,31 @@ func TestHolderLearnsWhenAForceUnlockLeavesNoMajority(t *testing.T) {
 	}
 	runWithNodes(t, "the loss is reported once", 4, func(f *fixture) {
 		c, holder := listen(f)
-		f.publish(0, node.Forced, "x", c)
-		f.publish(0, node.Forced, "x", c)
+		f.publish(0, protocol.MessageForced, "x", c)
+		f.publish(0, protocol.MessageForced, "x", c)
 		require.Equal(f, "losses after one node", holder.losses, 0)
-		f.publish(1, node.Forced, "x", c)
-		f.publish(2, node.Waits, "x", c)
+		f.publish(1, protocol.MessageForced, "x", c)
+		f.publish(2, protocol.MessageWaits, "x", c)
 		require.Equal(f, "losses after half of the nodes", holder.losses, 1)
 	})
 	runWithNodes(t, "both values of a Downgrade count", 4, func(f *fixture) {
 		writer, holder := listen(f)
-		f.publish(0, node.Forced, "x", writer)
-		f.publish(1, node.Forced, "x", writer.NewDowngradeLocked(shortTTL, time.Now()).Claims[0])
+		f.publish(0, protocol.MessageForced, "x", writer)
+		f.publish(1, protocol.MessageForced, "x", writer.NewDowngradeLocked(shortTTL, time.Now()).Claims[0])
 		require.Equal(f, "losses", holder.losses, 1)
 	})
 	runWithNodes(t, "not after Detach", 4, func(f *fixture) {
 		c, holder := listen(f)
 		c.Detach()
-		f.publish(0, node.Forced, "x", c)
-		f.publish(1, node.Forced, "x", c)
+		f.publish(0, protocol.MessageForced, "x", c)
+		f.publish(1, protocol.MessageForced, "x", c)
 		require.Equal(f, "losses", holder.losses, 0)
 	})
 	runWithNodes(t, "a holder that listens later is told too", 3, func(f *fixture) {
 		c := f.claimFromTwoOfThreeHandoffs(shortTTL)
-		f.publish(0, node.Forced, "x", c)
+		f.publish(0, protocol.MessageForced, "x", c)
 		require.Equal(f, "revoked after one node", c.IsRevoked(), false)
-		f.publish(1, node.Forced, "x", c)
+		f.publish(1, protocol.MessageForced, "x", c)
 		require.Equal(f, "revoked after two nodes", c.IsRevoked(), true)
 		holder := new(lossCounter)
 		c.ListenLocked(holder)

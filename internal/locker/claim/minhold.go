@@ -8,7 +8,6 @@ import (
 
 	"github.com/quorumlock/redlock/internal/locker/broadcast"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -66,7 +65,7 @@ func NewMinHoldLocked(remaining time.Duration, claims ...*Claim) *MinHold {
 func (c *Claim) MinHold() *MinHold { return c.minHold }
 
 // expireRequest returns the request that takes the place of a plain release, and leaves a placeholder.
-func (m *MinHold) expireRequest(release protocol.Release) node.Request {
+func (m *MinHold) expireRequest(release protocol.Release) protocol.Request {
 	expire := protocol.Expire{
 		Key:            release.Key,
 		Value:          release.Value,
@@ -79,7 +78,7 @@ func (m *MinHold) expireRequest(release protocol.Release) node.Request {
 
 // repeatedExpireLocked returns the request that repeats the release of a claim with a MinHold. It keeps the name taken
 // only for the time that remains. It is a plain release if none does, or if the MinHold was withdrawn.
-func (c *Claim) repeatedExpireLocked() node.Request {
+func (c *Claim) repeatedExpireLocked() protocol.Request {
 	expire := protocol.ExpireOf(&c.releaseBroadcast.Request)
 	expire.PlaceholderTTL -= c.registry.group.Clock.Now().Sub(c.releaseBroadcast.Start)
 	if expire.PlaceholderTTL <= 0 || c.minHold.placeholderDeletionBegun {

@@ -8,8 +8,8 @@ import (
 	"errors"
 
 	"github.com/quorumlock/redlock/internal/locker/broadcast"
+	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -65,9 +65,9 @@ func (m *MinHold) awaitListings(listings []*broadcast.Broadcast) error {
 // missedListing reports whether a listing has failed on a node for a reason that Unlock must report. It ignores a
 // quarantine, because the node gets a copy of the other nodes' lists. It also ignores a missing permission, because
 // MinHold works without the list.
-func missedListing(reply node.Reply) bool {
+func missedListing(reply protocol.Reply) bool {
 	if reply.Err == nil || reply.Permanent || reply.Behind {
 		return false
 	}
-	return !errors.Is(reply.Err, node.ErrQuarantine) && !errors.Is(reply.Err, node.ErrWithdrawn)
+	return !errors.Is(reply.Err, nodeerror.ErrQuarantine) && !errors.Is(reply.Err, nodeerror.ErrWithdrawn)
 }

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -53,7 +53,7 @@ type Unreleased struct {
 }
 
 // recordReleaseReply records the reply of node i to the release or to a repetition, once any attempt has failed.
-func (c *Claim) recordReleaseReply(i int, reply *node.Reply) {
+func (c *Claim) recordReleaseReply(i int, reply *protocol.Reply) {
 	r := c.registry
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -65,7 +65,7 @@ func (c *Claim) recordReleaseReply(i int, reply *node.Reply) {
 	// too.
 	neverStored := reply.Permanent && reply.Sent && !c.presence.Had(i)
 	result.confirmed = result.confirmed || reply.Vote != quorum.Unknown || neverStored
-	result.err = cmp.Or(reply.Err, node.ErrTimeout)
+	result.err = cmp.Or(reply.Err, nodeerror.ErrTimeout)
 	result.permanent = reply.Permanent
 	r.setOwed(c, c.isReleaseOwedLocked())
 	c.releaseHasFailed.Store(true) // This comes last, or Unreleased could miss the claim.
@@ -157,7 +157,7 @@ func (r *Registry) RecordLateRelease(i int, value string) {
 	owed, isOwed := r.owedByValue[value]
 	r.mu.Unlock()
 	if isOwed {
-		owed.claim.recordReleaseReply(i, &node.Reply{Vote: quorum.Granted})
+		owed.claim.recordReleaseReply(i, &protocol.Reply{Vote: quorum.Granted})
 	}
 }
 
@@ -166,7 +166,7 @@ func (r *Registry) RecordLateRelease(i int, value string) {
 func (r *Registry) FailUnansweredReleases() {
 	for _, c := range r.Tracked() {
 		for _, i := range c.nodesYetToAnswerRelease() {
-			c.recordReleaseReply(i, &node.Reply{Vote: quorum.Unknown, Err: node.ErrTimeout})
+			c.recordReleaseReply(i, &protocol.Reply{Vote: quorum.Unknown, Err: nodeerror.ErrTimeout})
 		}
 	}
 }
@@ -191,7 +191,7 @@ func (r *Registry) RepeatReleases(ctx context.Context, claims []*Claim) {
 		req, failedOn := c.prepareRepetition()
 		for _, i := range failedOn {
 			sentCount++
-			r.group.Nodes[i].Send(req, func(reply node.Reply) {
+			r.group.Nodes[i].Send(req, func(reply protocol.Reply) {
 				protocol.ReplaceIfVoteless(&reply)
 				c.recordReleaseReply(i, &reply)
 				replied <- struct{}{}
@@ -209,7 +209,7 @@ func (r *Registry) RepeatReleases(ctx context.Context, claims []*Claim) {
 
 // prepareRepetition returns the request that repeats a failed release, and the nodes on which it has failed. Another
 // node may yet answer the first request, and that answer must show whether it still had the lock.
-func (c *Claim) prepareRepetition() (req node.Request, failedOn []int) {
+func (c *Claim) prepareRepetition() (req protocol.Request, failedOn []int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for i, result := range c.releaseResults {
@@ -249,7 +249,7 @@ func (c *Claim) describeIfOwed() (unreleased Unreleased, isOwed bool) {
 	unreleased = Unreleased{Name: c.name(), TTL: c.longestTTLLocked(), ErrByNode: make([]error, len(results))}
 	for i, result := range results {
 		if c.mayRemainLocked(i) {
-			unreleased.ErrByNode[i] = cmp.Or(result.err, node.ErrTimeout)
+			unreleased.ErrByNode[i] = cmp.Or(result.err, nodeerror.ErrTimeout)
 		}
 	}
 	unreleased.Permanent = r.blocksMajority(func(i int) bool { return results[i].permanent && c.mayRemainLocked(i) })

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/locker/claim"
+	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/test/require"
-	"github.com/quorumlock/redlock/node"
 )
 
 // Replies are written with one letter per node, or a dot for no reply yet:
@@ -33,7 +33,7 @@ func (f *fixture) describeUnreleased() string {
 		}
 		texts = append(texts, text)
 	}
-	return strings.NewReplacer("<nil>", "-", node.ErrTimeout.Error(), "timeout").Replace(strings.Join(texts, ", "))
+	return strings.NewReplacer("<nil>", "-", nodeerror.ErrTimeout.Error(), "timeout").Replace(strings.Join(texts, ", "))
 }
 
 // startRepeatingOwed starts to repeat the owed releases.

@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 )
 
 // A Resume or Downgrade replaces a lock's value. A failover or a restart from a snapshot can bring the old value back,
@@ -37,7 +36,7 @@ func (c *Claim) ForgetPredecessorsLocked() {
 
 // predecessorReleasesLocked returns the requests that release the lock's earlier values. Send them before the lock's own
 // release, so that a wait for that release covers them too (R6).
-func (c *Claim) predecessorReleasesLocked() (requests []node.Request) {
+func (c *Claim) predecessorReleasesLocked() (requests []protocol.Request) {
 	for _, p := range c.predecessors {
 		requests = append(requests, c.predecessorReleaseLocked(p))
 	}
@@ -45,7 +44,7 @@ func (c *Claim) predecessorReleasesLocked() (requests []node.Request) {
 }
 
 // predecessorReleaseLocked returns the request that releases an earlier value. It leaves a placeholder during a MinHold.
-func (c *Claim) predecessorReleaseLocked(p predecessor) node.Request {
+func (c *Claim) predecessorReleaseLocked(p predecessor) protocol.Request {
 	release := protocol.Release{Key: c.Key(), Value: p.value, RepeatFor: p.ttl}
 	if p.ttl == 0 {
 		release.RepeatFor = max(c.longestTTLLocked(), c.registry.group.MaxTTL())
@@ -62,10 +61,10 @@ func (c *Claim) predecessorReleaseLocked(p predecessor) node.Request {
 }
 
 // sendToAllNodes sends releases whose replies do not matter. The Locker's own nodes retry those that fail.
-func (r *Registry) sendToAllNodes(releases []node.Request) {
+func (r *Registry) sendToAllNodes(releases []protocol.Request) {
 	for _, req := range releases {
 		for _, n := range r.group.Nodes {
-			n.Send(req, func(node.Reply) {})
+			n.Send(req, func(protocol.Reply) {})
 		}
 	}
 }

@@ -7,7 +7,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/locker/bootclock"
 	"github.com/quorumlock/redlock/internal/locker/broadcast"
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/protocol"
 )
 
 // Only a shutdown asks for the owed releases. Their claims must not stay in memory until then.
@@ -16,7 +16,7 @@ func TestOwedReleasesAreForgottenWhenTheirKeysHaveExpired(t *testing.T) {
 		r := NewRegistry(&broadcast.Group{Clock: bootclock.New(func(time.Time) time.Duration { return 0 })}, nil, nil, nil)
 		release := &broadcast.Broadcast{Start: time.Now()}
 		for _, ttl := range []time.Duration{time.Second, 25 * time.Second} {
-			r.setOwed(&Claim{firstRequest: node.Request{Value: ttl.String(), TTL: ttl}, releaseBroadcast: release}, true)
+			r.setOwed(&Claim{firstRequest: protocol.Request{Value: ttl.String(), TTL: ttl}, releaseBroadcast: release}, true)
 		}
 		for _, want := range []int{1, 1, 0} {
 			time.Sleep(owedPruneInterval)

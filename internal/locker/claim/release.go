@@ -2,7 +2,6 @@ package claim
 
 import (
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -16,7 +15,7 @@ type Successor struct {
 }
 
 // HandoffRequest makes the request that hands a key off to a successor, in place of a plain release.
-func (r *Registry) HandoffRequest(release protocol.Release, to Successor) node.Request {
+func (r *Registry) HandoffRequest(release protocol.Release, to Successor) protocol.Request {
 	handoff := protocol.Handoff{
 		Key:           release.Key,
 		Value:         release.Value,
@@ -31,7 +30,7 @@ func (r *Registry) HandoffRequest(release protocol.Release, to Successor) node.R
 
 // PlainRelease returns a request that deletes the value. It is for a value that this Locker has never asked the
 // nodes to set.
-func (c *Claim) PlainRelease() node.Request {
+func (c *Claim) PlainRelease() protocol.Request {
 	return c.withPreparedArguments(protocol.Release{Key: c.Key(), Value: c.Value(), RepeatFor: c.ttl()}.Request())
 }
 
@@ -61,7 +60,7 @@ func (c *Claim) Release(successor *Successor) {
 }
 
 // releaseRequestLocked returns the request that gives the value up. successor may be nil.
-func (c *Claim) releaseRequestLocked(successor *Successor) node.Request {
+func (c *Claim) releaseRequestLocked(successor *Successor) protocol.Request {
 	release := protocol.Release{Key: c.Key(), Value: c.Value(), RepeatFor: c.longestTTLLocked()}
 	if c.minHold != nil {
 		return c.minHold.expireRequest(release)
@@ -159,7 +158,7 @@ type releaseHandler struct {
 	claim *Claim
 }
 
-func (h releaseHandler) HandleReply(i int, reply node.Reply) {
+func (h releaseHandler) HandleReply(i int, reply protocol.Reply) {
 	c := h.claim
 	if reply.Vote == quorum.Unknown {
 		// The failure is recorded first, so that a shutdown finds the release owed as soon as the claim is gone.
@@ -213,5 +212,5 @@ func (c *Claim) repeatRelease(i int) {
 		req = protocol.Release{Key: c.Key(), Value: c.Value(), RepeatFor: protocol.HandoffOf(&req).RepeatFor}.Request()
 	}
 	c.mu.Unlock()
-	c.registry.group.Nodes[i].Send(req, func(node.Reply) {})
+	c.registry.group.Nodes[i].Send(req, func(protocol.Reply) {})
 }

@@ -11,7 +11,6 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/test/require"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -279,7 +278,7 @@ func TestCheckReleasedCountsTheValueThatAResumeReplaces(t *testing.T) {
 				return err
 			})
 			for i, holder := range strings.Fields(holders) {
-				reply := node.Reply{Vote: protocol.GrantedIf(holder == "new"), Holder: strings.Trim(holder, "-")}
+				reply := protocol.Reply{Vote: protocol.GrantedIf(holder == "new"), Holder: strings.Trim(holder, "-")}
 				if holder == "?" {
 					reply = replyByLetter['S']
 				}
@@ -300,7 +299,7 @@ func TestCheckReleasedRecognisesACutValueThatAResumeReplaces(t *testing.T) {
 			released, err = c.CheckReleased(f.Context())
 			return err
 		})
-		f.nodes[0].answer(node.Reply{Vote: quorum.Refused, Holder: protocol.CutValue(old)})
+		f.nodes[0].answer(protocol.Reply{Vote: quorum.Refused, Holder: protocol.CutValue(old)})
 		require.NoError(f, <-result)
 		require.Equal(f, "released", released, false)
 	})

@@ -5,14 +5,13 @@ import (
 
 	"github.com/quorumlock/redlock/internal/locker/broadcast"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
 
 var errRepairBlocked = errors.New("cannot restore the lock on this node: the key contains a different value")
 
 // isBlockedRepair reports whether node i would have set the value again, had the key been free.
-func (b *Bid) isBlockedRepair(i int, reply *node.Reply) bool {
+func (b *Bid) isBlockedRepair(i int, reply *protocol.Reply) bool {
 	return b.quorumBid.Repairs(i) && reply.Vote == quorum.Refused && reply.Holder != "" && !protocol.ExtendFoundDataLost(reply)
 }
 
@@ -34,7 +33,7 @@ func (b *Bid) RepairMetNewHolder() bool {
 	}
 	replies := b.Tally().Replies
 	for _, blocked := range replies {
-		hasSameHolder := func(reply *node.Reply) bool { return reply.Holder == blocked.Holder }
+		hasSameHolder := func(reply *protocol.Reply) bool { return reply.Holder == blocked.Holder }
 		if blocked.Err == errRepairBlocked && broadcast.IsMajority(replies, hasSameHolder) {
 			return true
 		}

@@ -8,7 +8,6 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/broadcast"
 	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -92,7 +91,7 @@ func (r *Registry) ExtendStored(ctx context.Context, key, value string, ttl time
 // The value stays if the majority without it includes nodes that have lost their data. Those grant no locks yet, so the
 // remaining keys may be all that keeps others out until the time that an earlier extension has promised (R11).
 func (c *Claim) releaseLeftovers(t broadcast.Tally) {
-	lacksValueAndVotes := func(reply *node.Reply) bool {
+	lacksValueAndVotes := func(reply *protocol.Reply) bool {
 		return reply.Vote == quorum.Refused && !protocol.ExtendFoundDataLost(reply)
 	}
 	if broadcast.IsMajority(t.Replies, lacksValueAndVotes) && c.registry.Track(c) {

@@ -29,6 +29,7 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/waitqueue"
 	"github.com/quorumlock/redlock/internal/locker/waitqueue/polladapter"
 	"github.com/quorumlock/redlock/internal/opaque"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/node"
 )
 
@@ -140,7 +141,7 @@ func (e *Engine) nodeOptions(i, nodeCount int, peers *node.Peers) node.Options {
 		Number:       i + 1,
 		Timeout:      s.NodeTimeout,
 		StallTimeout: s.StallTimeout,
-		Rules: node.Rules{
+		Rules: protocol.Rules{
 			Guard:         s.RestartGuard,
 			MaxTTL:        s.MaxTTLForNewNodes(),
 			MinQuarantine: s.MinQuarantine,
@@ -161,7 +162,7 @@ func (e *Engine) nodeOptions(i, nodeCount int, peers *node.Peers) node.Options {
 		HasReplicas:     func(addr string, err error) { e.emitNodeEvent(event.NodeHasReplicas, addr, err) },
 
 		ReleasedLate:     func(value string) { e.parts.Claims.RecordLateRelease(i, value) },
-		ReleaseAbandoned: func(release node.Request, err error) { e.onReleaseAbandoned(i, release, err) },
+		ReleaseAbandoned: func(release protocol.Request, err error) { e.onReleaseAbandoned(i, release, err) },
 	}
 	lockerOnly := opaque.Pointer(&options)
 	lockerOnly.OnMiniredis = e.warnOfMiniredis

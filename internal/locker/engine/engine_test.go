@@ -19,14 +19,15 @@ import (
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 
+	"github.com/quorumlock/redlock/internal/protocol"
 	_ "github.com/quorumlock/redlock/internal/test/racecrash" // This lets synctest run under -race.
 )
 
 // namedNode has an address, and never replies.
 type namedNode string
 
-func (n namedNode) Addr() string                      { return string(n) }
-func (namedNode) Send(node.Request, func(node.Reply)) {}
+func (n namedNode) Addr() string                              { return string(n) }
+func (namedNode) Send(protocol.Request, func(protocol.Reply)) {}
 
 // fixture is an Engine on the nodes a and b that records its events.
 type fixture struct {
@@ -80,7 +81,7 @@ func (f *fixture) assertEvents(want string) {
 func TestAbandonedReleasesAreReportedOnceASecondForEachNode(t *testing.T) {
 	runWithEngine(t, func(f *fixture) {
 		abandon := func(i int, name string, ttl time.Duration, reason string) {
-			f.onReleaseAbandoned(i, node.Request{Key: name, TTL: ttl}, errors.New(reason))
+			f.onReleaseAbandoned(i, protocol.Request{Key: name, TTL: ttl}, errors.New(reason))
 		}
 		abandon(0, "short", f.group.MaxTTL(), "full")
 		abandon(1, "y", time.Hour, "full")
@@ -115,10 +116,10 @@ func TestNodeThatVotesAgainWakesTheWaiters(t *testing.T) {
 	runWithEngine(t, func(f *fixture) {
 		returned := f.group.Admission.NodeReturned()
 		f.onNodeStateChange(0, "a", errors.New("silent"))
-		f.onNodeStateChange(0, "a", node.ErrQuarantine)
+		f.onNodeStateChange(0, "a", nodeerror.ErrQuarantine)
 		f.onNodeStateChange(0, "a", nil)
 		<-returned
-		f.assertEvents(fmt.Sprintf("[0s node down a silent 0s node quarantined a %v 0s node up a <nil>]", node.ErrQuarantine))
+		f.assertEvents(fmt.Sprintf("[0s node down a silent 0s node quarantined a %v 0s node up a <nil>]", nodeerror.ErrQuarantine))
 	})
 }
 
@@ -133,7 +134,7 @@ func TestFirstQuarantineWarningNeedsAllNodesToBeEmpty(t *testing.T) {
 		{0, nodeerror.ErrDataLost, false},
 		{0, nil, false},
 		{1, nodeerror.ErrDataLost, false},
-		{0, node.ErrTimeout, false},
+		{0, nodeerror.ErrTimeout, false},
 		{0, nodeerror.ErrDataLost, true},
 		{1, nodeerror.ErrDataLost, false},
 	} {
@@ -198,7 +199,7 @@ func TestCloseStopsIdleChecksPermanently(t *testing.T) {
 // The nodes have refused the attempt, so no release is owed. But its call is still running.
 func TestEngineIsNotIdleUntilItsLastAttemptIsRolledBack(t *testing.T) {
 	runWithEngine(t, func(f *fixture) {
-		c := f.parts.Claims.New(node.Request{Op: node.Acquire}, new(sync.Mutex))
+		c := f.parts.Claims.New(protocol.Request{Op: protocol.OpAcquire}, new(sync.Mutex))
 		f.parts.Claims.Track(c)
 		bid := f.parts.Claims.NewBid(c.FirstRequest(), time.Now(), []*claim.Claim{c})
 		bid.SendWithKnownVotes([]quorum.Vote{quorum.Refused, quorum.Refused})

@@ -8,7 +8,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/internal/locker/event"
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/nodeerror"
 )
 
 func (e *Engine) onNodeStateChange(i int, addr string, err error) {
@@ -17,7 +17,7 @@ func (e *Engine) onNodeStateChange(i int, addr string, err error) {
 		e.group.Admission.RecordNodeReturn()
 		e.emitNodeEvent(event.NodeUp, addr, nil)
 		e.warnIfGuardIsBypassed(i)
-	case errors.Is(err, node.ErrQuarantine):
+	case errors.Is(err, nodeerror.ErrQuarantine):
 		e.emitNodeEvent(event.NodeQuarantined, addr, err)
 	default:
 		e.emitNodeEvent(event.NodeDown, addr, err)

@@ -10,7 +10,7 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/claim"
 	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/internal/locker/event"
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/protocol"
 )
 
 var errNotUnlocked = errors.New("not unlocked in time, and left to expire")
@@ -36,7 +36,7 @@ type abandonedOnNode struct {
 
 // onReleaseAbandoned takes a release that node i will not repeat. A key that expires within the MaxTTL is not worth
 // a report.
-func (e *Engine) onReleaseAbandoned(i int, release node.Request, reason error) {
+func (e *Engine) onReleaseAbandoned(i int, release protocol.Request, reason error) {
 	if release.TTL <= e.group.MaxTTL() {
 		return
 	}

@@ -13,7 +13,6 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/event"
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 )
 
 // warningState keeps the warnings about the restart guard from being repeated.
@@ -46,7 +45,7 @@ func (e *Engine) warnIfGuardIsBypassed(i int) {
 	}
 	n := e.group.OwnedNodes[i]
 	readEpoch := protocol.Inspect{Key: e.settings.Keys.Namespace.Qualify(keyspace.Epoch)}.Request()
-	n.Send(readEpoch, func(reply node.Reply) {
+	n.Send(readEpoch, func(reply protocol.Reply) {
 		epoch, hasEpoch := protocol.ParseEpoch(reply.Holder)
 		// A client that was refused may have left an epoch that never voted, and then have taken the advice to use best effort.
 		mayBeLeftOver := e.settings.BestEffort && !epoch.CaughtUp

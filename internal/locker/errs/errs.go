@@ -10,7 +10,7 @@ import (
 	"errors"
 	"strings"
 
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/nodeerror"
 )
 
 // These are the sentinel errors that package redlock exports.
@@ -24,8 +24,8 @@ var (
 	ErrNotHeld       = errors.New("redlock: lock not held")
 	ErrClosed        = errors.New("redlock: locker closed")
 	ErrUnreleased    = errors.New("redlock: not released")
-	ErrDuplicateNode = node.ErrDuplicate
-	ErrConfig        = node.ErrConfig
+	ErrDuplicateNode = nodeerror.ErrDuplicate
+	ErrConfig        = nodeerror.ErrConfig
 )
 
 // ErrGaveUp marks the error of a call that ended because its context did. Users test for the context's error.

@@ -12,7 +12,6 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/settings"
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -23,12 +22,12 @@ import (
 const bootstrapMargin = 10 * time.Millisecond
 
 // bootstrapObstacleByState maps each node state that prevents a Bootstrap to the explanation for the user.
-var bootstrapObstacleByState = map[node.State]string{
-	node.Epoch: "has been used before: it has restarted or failed over, is in quarantine, " +
+var bootstrapObstacleByState = map[protocol.State]string{
+	protocol.StateEpoch: "has been used before: it has restarted or failed over, is in quarantine, " +
 		"or is used by clients with a different node count",
-	node.Keys:    "contains keys that may be locks",
-	node.Evicted: "has evicted keys under an allkeys-* policy and may have lost locks",
-	node.Replica: "is a replica",
+	protocol.StateKeys:    "contains keys that may be locks",
+	protocol.StateEvicted: "has evicted keys under an allkeys-* policy and may have lost locks",
+	protocol.StateReplica: "is a replica",
 }
 
 // Bootstrap implements redlock.Locker.Bootstrap. It checks that all nodes are new and empty, and then tells
@@ -52,7 +51,7 @@ func (a *Admin) Bootstrap(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	voting := broadcast.Count(survey.Replies, func(r *node.Reply) bool { return r.State == node.Valid })
+	voting := broadcast.Count(survey.Replies, func(r *protocol.Reply) bool { return r.State == protocol.StateValid })
 	if voting == a.group.Size() {
 		// The fleet is in use, so a node that is found empty from now on has lost its data.
 		a.unfinishedBootstrap = nil
@@ -74,12 +73,12 @@ func (a *Admin) Bootstrap(ctx context.Context) error {
 
 // areAllMiniredis reports whether a Survey or Mark has found only miniredis, which has no quarantine and no MaxTTL.
 func (a *Admin) areAllMiniredis(tally broadcast.Tally) bool {
-	isMiniredis := func(r *node.Reply) bool { return errors.Is(r.Err, nodeerror.ErrMiniredis) }
+	isMiniredis := func(r *protocol.Reply) bool { return errors.Is(r.Err, nodeerror.ErrMiniredis) }
 	return broadcast.Count(tally.Replies, isMiniredis) == a.group.Size()
 }
 
 // surveyRequest makes the request that asks a node whether it is new and has no keys that may be locks.
-func (a *Admin) surveyRequest() node.Request {
+func (a *Admin) surveyRequest() protocol.Request {
 	return protocol.Survey{Pattern: a.group.Settings.Keys.Pattern("")}.Request()
 }
 
@@ -122,7 +121,7 @@ func (a *Admin) checkFleetIsNew(survey broadcast.Tally, voting int) error {
 	return errs.Config(append(faults, advice))
 }
 
-func isReplica(reply node.Reply) bool { return reply.State == node.Replica }
+func isReplica(reply protocol.Reply) bool { return reply.State == protocol.StateReplica }
 
 // floorAbove returns a token floor above the highest counter, and a minute ahead of the clocks in the replies of survey.
 // Even empty nodes need a floor: they may have issued tokens before they lost their data.
@@ -141,9 +140,9 @@ func (a *Admin) letAllVoteWithoutQuarantine(ctx context.Context, vouch protocol.
 	if err != nil {
 		return err
 	}
-	vouched, err := a.askEach(ctx, func(i int) node.Request {
+	vouched, err := a.askEach(ctx, func(i int) protocol.Request {
 		surveyed := protocol.SurveyReplyOf(&survey.Replies[i])
-		if surveyed.State == node.Valid && !vouch.Force {
+		if surveyed.State == protocol.StateValid && !vouch.Force {
 			// An earlier Bootstrap has let this node vote. Only check that it still does.
 			return a.surveyRequest()
 		}
@@ -218,6 +217,6 @@ func (f *emptyFleetRecord) matches(survey broadcast.Tally, maxAge time.Duration)
 	if f == nil || time.Since(f.surveyedAt) >= maxAge {
 		return false
 	}
-	sameIdentity := func(identity string, r node.Reply) bool { return identity == r.Identity }
+	sameIdentity := func(identity string, r protocol.Reply) bool { return identity == r.Identity }
 	return slices.EqualFunc(f.identities, survey.Replies, sameIdentity)
 }

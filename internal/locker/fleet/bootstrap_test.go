@@ -10,19 +10,18 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/test/require"
-	"github.com/quorumlock/redlock/node"
 )
 
 func TestBootstrapErrorSuggestsForceOnlyWhereItHelps(t *testing.T) {
-	for state, c := range map[node.State]struct {
+	for state, c := range map[protocol.State]struct {
 		wantText    string
 		offersForce bool
 	}{
-		node.Epoch:   {"node1: has been used before", true},
-		node.Keys:    {"node1: contains keys", true},
-		node.Evicted: {"node1: has evicted keys", true},
-		node.Replica: {"node1: is a replica", false},
-		node.Valid:   {"1 of 3 nodes are already voting", false},
+		protocol.StateEpoch:   {"node1: has been used before", true},
+		protocol.StateKeys:    {"node1: contains keys", true},
+		protocol.StateEvicted: {"node1: has evicted keys", true},
+		protocol.StateReplica: {"node1: is a replica", false},
+		protocol.StateValid:   {"1 of 3 nodes are already voting", false},
 	} {
 		runInVirtualTime(t, string(state), func(t *testing.T) {
 			f := newStubFleet(3)
@@ -30,7 +29,7 @@ func TestBootstrapErrorSuggestsForceOnlyWhereItHelps(t *testing.T) {
 			err := f.Bootstrap(t.Context())
 			requireErrorIsAndContains(t, err, errs.ErrConfig, c.wantText)
 			require.Equal(t, "offers --force", strings.Contains(err.Error(), "--force"), c.offersForce)
-			require.Equal(t, "mentions voting nodes", strings.Contains(err.Error(), "already voting"), state == node.Valid)
+			require.Equal(t, "mentions voting nodes", strings.Contains(err.Error(), "already voting"), state == protocol.StateValid)
 			require.Equal(t, "Vouch requests", f.countReceived(protocol.OpVouch), 0)
 		})
 	}
@@ -52,7 +51,7 @@ func TestVouchRequestIsDerivedFromTheSurvey(t *testing.T) {
 		runInVirtualTime(t, name, func(t *testing.T) {
 			f := newStubFleet(3)
 			f.nodes[1].clockAhead = time.Hour
-			f.beforeReply = func(n *stubNode, req node.Request) {
+			f.beforeReply = func(n *stubNode, req protocol.Request) {
 				if n == f.nodes[2] && req.Op == protocol.OpSurvey && len(n.received(protocol.OpSurvey)) == 1 {
 					time.Sleep(c.surveyTime)
 				}
@@ -96,7 +95,7 @@ func TestClockStepBackDoesNotExtendVouchDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newStubFleet(1)
 		f.nodes[0].replyDelays = []time.Duration{2 * time.Second}
-		f.beforeReply = func(n *stubNode, _ node.Request) {
+		f.beforeReply = func(n *stubNode, _ protocol.Request) {
 			if len(n.received(protocol.OpSurvey)) > 1 {
 				n.clockAhead = -time.Hour
 			}
@@ -112,11 +111,11 @@ func TestLargeDatabaseIsScannedOnlyForLocks(t *testing.T) {
 	const pages = 30
 	newLargeFleet := func() *stubFleet {
 		f := newStubFleet(1)
-		f.beforeReply = func(n *stubNode, _ node.Request) {
+		f.beforeReply = func(n *stubNode, _ protocol.Request) {
 			time.Sleep(200 * time.Millisecond)
 			n.state = protocol.StateMore
 			if len(n.received(protocol.OpSurvey))%pages == 0 {
-				n.state = node.Blank
+				n.state = protocol.StateBlank
 			}
 		}
 		return f
@@ -143,15 +142,15 @@ func TestPartialBootstrapResumesOnlyIfNoNodeCanHaveVoted(t *testing.T) {
 		"just in time":         {func(context.Context, *stubFleet) { time.Sleep(quarantine/2 - 1) }, true},
 		"after half a MaxTTL":  {func(context.Context, *stubFleet) { time.Sleep(quarantine / 2) }, false},
 		"a node has restarted": {func(_ context.Context, f *stubFleet) { f.nodes[2].identity = "other" }, false},
-		"a node has keys":      {func(_ context.Context, f *stubFleet) { f.nodes[2].state = node.Keys }, false},
+		"a node has keys":      {func(_ context.Context, f *stubFleet) { f.nodes[2].state = protocol.StateKeys }, false},
 		"a node is flushed after the second call": {func(ctx context.Context, f *stubFleet) {
 			_ = f.Bootstrap(ctx)
-			f.nodes[2].state = node.Blank
+			f.nodes[2].state = protocol.StateBlank
 		}, false},
 		"a node is flushed after all were seen to vote": {func(ctx context.Context, f *stubFleet) {
 			f.nodes[2].startVoting()
 			_ = f.Bootstrap(ctx)
-			f.nodes[2].state = node.Blank
+			f.nodes[2].state = protocol.StateBlank
 		}, false},
 	} {
 		runInVirtualTime(t, name, func(t *testing.T) {
@@ -172,7 +171,7 @@ func TestPartialBootstrapResumesOnlyIfNoNodeCanHaveVoted(t *testing.T) {
 }
 
 func TestForceBootstrapChangesNothingIfALockMayBeHeld(t *testing.T) {
-	withList := func(reply node.Reply) func(*stubNode) {
+	withList := func(reply protocol.Reply) func(*stubNode) {
 		return func(n *stubNode) {
 			n.mark.LongLockTTL = time.Hour
 			n.replyByOp[protocol.OpReadLongLocks] = reply
@@ -183,7 +182,7 @@ func TestForceBootstrapChangesNothingIfALockMayBeHeld(t *testing.T) {
 		sentinel error
 		wantText string
 	}{
-		"a replica":                        {func(n *stubNode) { n.state = node.Replica }, errs.ErrConfig, "node0: is a replica"},
+		"a replica":                        {func(n *stubNode) { n.state = protocol.StateReplica }, errs.ErrConfig, "node0: is a replica"},
 		"a voter":                          {(*stubNode).startVoting, errs.ErrConfig, "1 of 3 nodes are already voting"},
 		"a long lock":                      {func(n *stubNode) { n.addLongLock("k", time.Minute) }, errs.ErrConfig, `node0: lock "k" is held for another 1m0s`},
 		"reading the long locks is denied": {withList(denied), errs.ErrConfig, "all lock keys"},

@@ -12,7 +12,6 @@ import (
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/test/require"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -47,7 +46,7 @@ func TestAdminCallsReportEveryLostRequest(t *testing.T) {
 	forEachRequest(t, func(t *testing.T, call operatorCall, number int) {
 		f := call.newFleet(3)
 		f.lostRequest = number
-		requireErrorIsAndContains(t, call.run(t.Context(), f), errs.ErrNoQuorum, node.ErrTimeout.Error())
+		requireErrorIsAndContains(t, call.run(t.Context(), f), errs.ErrNoQuorum, nodeerror.ErrTimeout.Error())
 	})
 }
 
@@ -58,7 +57,7 @@ func TestAdminCallsInterruptedByCloseReturnErrClosed(t *testing.T) {
 		for range 4 {
 			f := call.newFleet(3)
 			f.lostRequest = number
-			f.beforeReply = func(*stubNode, node.Request) {
+			f.beforeReply = func(*stubNode, protocol.Request) {
 				if f.requestCount == number {
 					close(f.closing)
 				}
@@ -84,12 +83,12 @@ func TestBootstrapsSendNothingWithoutTheGuardOrWithAWrongNumberOfGroups(t *testi
 
 // The nodes start with a MaxTTL equal to quarantine, and store it in whole milliseconds.
 func TestSetMaxTTLSaysWhetherItHasChangedANode(t *testing.T) {
-	otherLayout := node.Reply{Vote: quorum.Unknown, Err: nodeerror.ErrLayout}
-	unchanged := node.Reply{Vote: quorum.Granted, MaxTTL: time.Minute}
+	otherLayout := protocol.Reply{Vote: quorum.Unknown, Err: nodeerror.ErrLayout}
+	unchanged := protocol.Reply{Vote: quorum.Granted, MaxTTL: time.Minute}
 	for name, c := range map[string]struct {
 		maxTTL time.Duration
 		// replies overrides the replies of the first nodes to OpSetMaxTTL.
-		replies  []node.Reply
+		replies  []protocol.Reply
 		changed  bool
 		sentinel error
 	}{
@@ -98,9 +97,9 @@ func TestSetMaxTTLSaysWhetherItHasChangedANode(t *testing.T) {
 		"the same when rounded up":    {quarantine - time.Millisecond + 1, nil, false, nil},
 		"another when rounded up":     {quarantine + 1, nil, true, nil},
 		"too short":                   {time.Millisecond, nil, false, errs.ErrConfig},
-		"one write is lost":           {time.Minute, []node.Reply{timedOut}, true, errs.ErrNoQuorum},
-		"another operator came first": {time.Minute, []node.Reply{timedOut, unchanged, unchanged}, false, errs.ErrNoQuorum},
-		"another layout":              {time.Minute, []node.Reply{otherLayout, otherLayout, otherLayout}, false, errs.ErrConfig},
+		"one write is lost":           {time.Minute, []protocol.Reply{timedOut}, true, errs.ErrNoQuorum},
+		"another operator came first": {time.Minute, []protocol.Reply{timedOut, unchanged, unchanged}, false, errs.ErrNoQuorum},
+		"another layout":              {time.Minute, []protocol.Reply{otherLayout, otherLayout, otherLayout}, false, errs.ErrConfig},
 	} {
 		runInVirtualTime(t, name, func(t *testing.T) {
 			f := newVotingFleet(3)
@@ -119,16 +118,16 @@ func TestSetMaxTTLSaysWhetherItHasChangedANode(t *testing.T) {
 // of node 1 decides. Only a success is cached.
 func TestLayoutIsConfirmedByAMajorityWithEpochs(t *testing.T) {
 	for name, c := range map[string]struct {
-		second   node.Reply
+		second   protocol.Reply
 		sentinel error
 	}{
 		"it votes":              {granted, nil},
-		"it is in quarantine":   {node.Reply{Vote: quorum.Unknown, Err: node.ErrQuarantine, Left: time.Second}, nil},
+		"it is in quarantine":   {protocol.Reply{Vote: quorum.Unknown, Err: nodeerror.ErrQuarantine, Left: time.Second}, nil},
 		"it must catch up":      {behind, nil},
-		"it has no epoch":       {node.Reply{Vote: quorum.Unknown, Err: nodeerror.ErrNoValidEpoch}, errs.ErrNoQuorum},
+		"it has no epoch":       {protocol.Reply{Vote: quorum.Unknown, Err: nodeerror.ErrNoValidEpoch}, errs.ErrNoQuorum},
 		"it times out":          {timedOut, errs.ErrNoQuorum},
 		"it denies the request": {denied, errs.ErrConfig},
-		"it has another layout": {node.Reply{Vote: quorum.Unknown, Err: nodeerror.ErrLayout}, errs.ErrConfig},
+		"it has another layout": {protocol.Reply{Vote: quorum.Unknown, Err: nodeerror.ErrLayout}, errs.ErrConfig},
 	} {
 		runInVirtualTime(t, name, func(t *testing.T) {
 			f := newStubFleet(3)
@@ -186,9 +185,9 @@ func TestSetMaxTTLWaitsForTheReplicaOfAnIdleMaster(t *testing.T) {
 	} {
 		runInVirtualTime(t, name, func(t *testing.T) {
 			f := newVotingFleet(3)
-			f.nodes[1].replyByOp[protocol.OpMark] = node.Reply{Vote: quorum.Unknown, Err: nodeerror.ErrReplicaUnconfirmed}
+			f.nodes[1].replyByOp[protocol.OpMark] = protocol.Reply{Vote: quorum.Unknown, Err: nodeerror.ErrReplicaUnconfirmed}
 			began := time.Now()
-			f.beforeReply = func(n *stubNode, _ node.Request) {
+			f.beforeReply = func(n *stubNode, _ protocol.Request) {
 				if time.Since(began) >= c.acknowledgesAfter {
 					delete(n.replyByOp, protocol.OpMark)
 				}
@@ -203,7 +202,7 @@ func TestSetMaxTTLWaitsForTheReplicaOfAnIdleMaster(t *testing.T) {
 
 func TestNodeWithoutAnEpochIsAskedAgainAfterTheStallTimeout(t *testing.T) {
 	f := newStubFleet(1)
-	f.nodes[0].failure = &node.Reply{Vote: quorum.Unknown, Err: nodeerror.ErrNoValidEpoch}
+	f.nodes[0].failure = &protocol.Reply{Vote: quorum.Unknown, Err: nodeerror.ErrNoValidEpoch}
 	require.ErrorIs(t, f.ConfirmLayout(t.Context(), 0), errs.ErrNoQuorum)
 	require.Equal(t, "requests", len(f.nodes[0].requests), 2)
 }

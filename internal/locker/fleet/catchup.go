@@ -7,7 +7,6 @@ import (
 
 	"github.com/quorumlock/redlock/internal/locker/broadcast"
 	"github.com/quorumlock/redlock/internal/nodeerror"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -90,7 +89,7 @@ func (a *Admin) AwaitCatchUp(ctx context.Context, t broadcast.Tally, timeout <-c
 		}
 		// Two kinds of node may grant the next attempt: one that only has to catch up, and one that was never
 		// asked, because the attempt had failed before its request was sent.
-		if isBehind || reply.Err == node.ErrWithdrawn {
+		if isBehind || reply.Err == nodeerror.ErrWithdrawn {
 			cannotGrant--
 		}
 	}

@@ -11,14 +11,13 @@ import (
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/test/require"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
 
 // In these tests node 0 catches up after its quarantine. The Admin reads the other nodes, and then sends node 0 a
 // CatchUp request with a floor for its fencing tokens and the TTL limits.
 
-var behind = node.Reply{Vote: quorum.Unknown, Sent: true, Behind: true, Err: nodeerror.ErrCatchingUp}
+var behind = protocol.Reply{Vote: quorum.Unknown, Sent: true, Behind: true, Err: nodeerror.ErrCatchingUp}
 
 func newFleetWithNodeBehind(size int) *stubFleet {
 	f := newVotingFleet(size)
@@ -137,7 +136,7 @@ func TestCatchUpThatCannotSucceedEndsInTime(t *testing.T) {
 		}, 1, 0},
 		"the catch-up request after a copy is refused": {func(f *stubFleet) {
 			f.nodes[1].addLongLock("k", time.Hour)
-			f.beforeReply = func(n *stubNode, req node.Request) {
+			f.beforeReply = func(n *stubNode, req protocol.Request) {
 				if req.Op == protocol.OpCopyLongLocks {
 					n.replyByOp[protocol.OpCatchUp] = refused
 				}
@@ -180,7 +179,7 @@ func TestCatchUpThatCannotSucceedEndsInTime(t *testing.T) {
 func TestConcurrentCatchUpsOfANodeShareOneJob(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFleetWithNodeBehind(3)
-		f.beforeReply = func(*stubNode, node.Request) { time.Sleep(time.Millisecond) }
+		f.beforeReply = func(*stubNode, protocol.Request) { time.Sleep(time.Millisecond) }
 		require.Equal(t, "the second job", f.CatchUp(0), f.CatchUp(0))
 		f.Wait()
 		require.Equal(t, "requests to the node", len(f.nodes[0].requests), 2)
@@ -190,19 +189,19 @@ func TestConcurrentCatchUpsOfANodeShareOneJob(t *testing.T) {
 }
 
 func TestAttemptIsRepeatedOnlyIfCatchingUpBringsAMajority(t *testing.T) {
-	abstains := func(err error) node.Reply { return node.Reply{Vote: quorum.Unknown, Err: err} }
+	abstains := func(err error) protocol.Reply { return protocol.Reply{Vote: quorum.Unknown, Err: err} }
 	for name, c := range map[string]struct {
-		replies  []node.Reply
+		replies  []protocol.Reply
 		repeats  bool
 		requests int
 	}{
-		"a node is behind":         {[]node.Reply{behind, granted, timedOut}, true, 1},
-		"a node was not asked":     {[]node.Reply{behind, abstains(node.ErrWithdrawn), refused}, true, 1},
-		"a master is unconfirmed":  {[]node.Reply{abstains(nodeerror.ErrReplicaUnconfirmed), granted, timedOut}, true, 0},
-		"a node gets its epoch":    {[]node.Reply{abstains(nodeerror.ErrNoValidEpoch), granted, timedOut}, true, 0},
-		"the others are too few":   {[]node.Reply{behind, refused, timedOut}, false, 0},
-		"no node has to catch up":  {[]node.Reply{abstains(node.ErrWithdrawn), granted, timedOut}, false, 0},
-		"a quarantine is not over": {[]node.Reply{abstains(node.ErrQuarantine), granted, timedOut}, false, 0},
+		"a node is behind":         {[]protocol.Reply{behind, granted, timedOut}, true, 1},
+		"a node was not asked":     {[]protocol.Reply{behind, abstains(nodeerror.ErrWithdrawn), refused}, true, 1},
+		"a master is unconfirmed":  {[]protocol.Reply{abstains(nodeerror.ErrReplicaUnconfirmed), granted, timedOut}, true, 0},
+		"a node gets its epoch":    {[]protocol.Reply{abstains(nodeerror.ErrNoValidEpoch), granted, timedOut}, true, 0},
+		"the others are too few":   {[]protocol.Reply{behind, refused, timedOut}, false, 0},
+		"no node has to catch up":  {[]protocol.Reply{abstains(nodeerror.ErrWithdrawn), granted, timedOut}, false, 0},
+		"a quarantine is not over": {[]protocol.Reply{abstains(nodeerror.ErrQuarantine), granted, timedOut}, false, 0},
 	} {
 		runInVirtualTime(t, name, func(t *testing.T) {
 			f := newFleetWithNodeBehind(3)
@@ -215,8 +214,8 @@ func TestAttemptIsRepeatedOnlyIfCatchingUpBringsAMajority(t *testing.T) {
 func TestTheWaitForACatchUpEndsWithItsTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFleetWithNodeBehind(1)
-		f.beforeReply = func(*stubNode, node.Request) { time.Sleep(time.Second) }
-		tally := f.group.TallyOf([]node.Reply{behind})
+		f.beforeReply = func(*stubNode, protocol.Request) { time.Sleep(time.Second) }
+		tally := f.group.TallyOf([]protocol.Reply{behind})
 		require.Equal(t, "repeats", f.AwaitCatchUp(t.Context(), tally, time.After(time.Millisecond)), false)
 		f.Wait()
 	})
@@ -234,17 +233,17 @@ func TestPersistentWaitForLongLocksIsExplainedOnce(t *testing.T) {
 	}{
 		"an unresponsive node":  {func(n []*stubNode) { n[2].failure = &timedOut }, "run redlock init --force", "cannot copy"},
 		"a forbidden list":      {func(n []*stubNode) { n[1].replyByOp[protocol.OpReadLongLocks] = denied }, "all lock keys", "cannot copy"},
-		"a lost page":           {func(n []*stubNode) { n[1].replyByOp[protocol.OpReadLongLocks] = timedOut }, "", "node1: " + node.ErrTimeout.Error()},
+		"a lost page":           {func(n []*stubNode) { n[1].replyByOp[protocol.OpReadLongLocks] = timedOut }, "", "node1: " + nodeerror.ErrTimeout.Error()},
 		"another client's turn": {func(n []*stubNode) { n[0].replyByOp[protocol.OpCopyLongLocks] = refused }, "", ""},
 		"an unresponsive node during the quarantine": {func(n []*stubNode) {
-			n[0].state = node.Epoch
+			n[0].state = protocol.StateEpoch
 			n[2].failure = &timedOut
 		}, "", ""},
 	} {
 		runInVirtualTime(t, name, func(t *testing.T) {
 			f := newFleetWithNodeBehind(3)
 			f.nodes[1].addLongLock("k", time.Hour)
-			f.beforeReply = func(n *stubNode, req node.Request) {
+			f.beforeReply = func(n *stubNode, req protocol.Request) {
 				n.replyByOp[protocol.OpCatchUp] = granted
 				if protocol.CatchUpOf(&req).LongLockStep == protocol.WaitOutLongLocks {
 					n.replyByOp[protocol.OpCatchUp] = refused
@@ -252,7 +251,7 @@ func TestPersistentWaitForLongLocksIsExplainedOnce(t *testing.T) {
 			}
 			c.change(f.nodes)
 			<-f.CatchUp(0)
-			err := f.group.TallyOf([]node.Reply{behind, granted, granted}).NodeErrors()[0]
+			err := f.group.TallyOf([]protocol.Reply{behind, granted, granted}).NodeErrors()[0]
 			requireErrorIsAndContains(t, err, nodeerror.ErrCatchingUp, c.wantText)
 			require.Equal(t, "explained", nodeerror.IsWaitingOutLongLocks(err), c.wantText != "")
 			require.Equal(t, "offers --force", strings.Contains(err.Error(), "--force"), strings.Contains(c.wantText, "--force"))
@@ -273,7 +272,7 @@ func TestCatchUpRetriesLessOftenWhenMoreNodesAreBehind(t *testing.T) {
 			}
 			f.nodes[0].replyByOp[protocol.OpCatchUp] = refused
 			var sentAt []time.Time
-			f.beforeReply = func(_ *stubNode, req node.Request) {
+			f.beforeReply = func(_ *stubNode, req protocol.Request) {
 				if req.Op == protocol.OpCatchUp {
 					sentAt = append(sentAt, time.Now())
 				}

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/locker/errs"
+	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -29,14 +29,14 @@ func (a *Admin) CheckNodes() error {
 	sentinel := errs.ErrConfig
 	listIsWrong := false
 	for i, err := range results {
-		duplicate := errors.Is(err, node.ErrDuplicate)
+		duplicate := errors.Is(err, nodeerror.ErrDuplicate)
 		if duplicate {
 			sentinel = errs.ErrDuplicateNode
 		}
-		if duplicate || errors.Is(err, node.ErrClientConfig) {
+		if duplicate || errors.Is(err, nodeerror.ErrClientConfig) {
 			listIsWrong = true
 		}
-		if duplicate || errors.Is(err, node.ErrReplica) || errors.Is(err, node.ErrConfig) {
+		if duplicate || errors.Is(err, nodeerror.ErrReplica) || errors.Is(err, nodeerror.ErrConfig) {
 			faults = append(faults, a.group.NewNodeError(a.group.OwnedNodes[i].Addr(), err))
 		}
 	}

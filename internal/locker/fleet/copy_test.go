@@ -15,7 +15,6 @@ import (
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/wire"
 	"github.com/quorumlock/redlock/internal/test/model"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 
 	_ "github.com/quorumlock/redlock/internal/test/racecrash" // This lets synctest run under -race.
@@ -27,7 +26,7 @@ import (
 
 const quarantine = 10 * time.Second
 
-var rules = node.Rules{Guard: true, Fencing: true, MaxTTL: quarantine, MinQuarantine: quarantine, N: 3}
+var rules = protocol.Rules{Guard: true, Fencing: true, MaxTTL: quarantine, MinQuarantine: quarantine, N: 3}
 
 // modelNode replies synchronously, using the in-memory model of the Lua scripts.
 type modelNode struct {
@@ -36,12 +35,12 @@ type modelNode struct {
 	// mu guards the server and before, because placeholders are copied concurrently with the catch-up.
 	mu sync.Mutex
 	// before, if set, is called before each request of the catch-up.
-	before func(req node.Request)
+	before func(req protocol.Request)
 }
 
 func (n *modelNode) Addr() string { return n.name }
 
-func (n *modelNode) Send(req node.Request, done func(node.Reply)) {
+func (n *modelNode) Send(req protocol.Request, done func(protocol.Reply)) {
 	n.mu.Lock()
 	before := n.before
 	n.mu.Unlock()
@@ -51,7 +50,7 @@ func (n *modelNode) Send(req node.Request, done func(node.Reply)) {
 	done(n.execute(req))
 }
 
-func (n *modelNode) execute(req node.Request) node.Reply {
+func (n *modelNode) execute(req protocol.Request) protocol.Reply {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return wire.ParseReply(&req, wire.Result{Value: n.Answer(&rules, &req)}, &rules)
@@ -93,7 +92,7 @@ func (n *modelNode) restartWithData() {
 func (n *modelNode) beforePage(number int, f func()) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.before = func(req node.Request) {
+	n.before = func(req protocol.Request) {
 		if req.Op != protocol.OpReadLongLocks {
 			return
 		}
@@ -105,8 +104,8 @@ func (n *modelNode) beforePage(number int, f func()) {
 }
 
 // beforeCopy calls f once, with the first request that brings the node a lock, before the node executes it.
-func (n *modelNode) beforeCopy(f func(copyRequest node.Request)) {
-	n.before = func(req node.Request) {
+func (n *modelNode) beforeCopy(f func(copyRequest protocol.Request)) {
+	n.before = func(req protocol.Request) {
 		if req.Op == protocol.OpCopyLongLocks && len(protocol.CopyLongLocksOf(&req).Locks) > 0 {
 			n.before = nil
 			f(req)
@@ -172,7 +171,7 @@ func TestCopyRestartsIfASourceLosesItsData(t *testing.T) {
 				data := nodes[1].Data
 				nodes[1].restartEmpty()
 				// The node is back with its locks before the catch-up looks at it again.
-				nodes[1].before = func(node.Request) { nodes[1].Data = data }
+				nodes[1].before = func(protocol.Request) { nodes[1].Data = data }
 			})
 			<-admin.CatchUp(0)
 			if held := len(nodes[0].Held("")); !nodes[0].votes() || held != protocol.LongLocksPerPage+1 {

@@ -9,7 +9,6 @@ import (
 
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/test/require"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -17,7 +16,7 @@ func TestFailedFinalCopyOfPlaceholdersIsLoggedRarely(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFleetWithNodeBehind(1)
 		errFull := errors.New("FULL")
-		f.nodes[0].replyByOp[protocol.OpCopyPlaceholders] = node.Reply{Vote: quorum.Unknown, Sent: true, Err: errFull}
+		f.nodes[0].replyByOp[protocol.OpCopyPlaceholders] = protocol.Reply{Vote: quorum.Unknown, Sent: true, Err: errFull}
 		linesAfterCopy := func(isFinal bool) int {
 			err := f.copyPlaceholders(placeholderPlan{sources: []int{0}, isFinal: isFinal})
 			require.Equal(t, "the copy has failed", errors.Is(err, errFull), true)

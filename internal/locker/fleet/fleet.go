@@ -31,7 +31,6 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/internal/locker/tokens"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 )
 
 // Admin administers the fleet of one Locker. It is safe for concurrent use.
@@ -107,21 +106,21 @@ func (a *Admin) Wait() {
 }
 
 // askNode sends a request to node i and waits for the reply.
-func (a *Admin) askNode(i int, req node.Request) node.Reply {
-	replies := make(chan node.Reply, 1)
-	a.group.Nodes[i].Send(req, func(reply node.Reply) { replies <- reply })
+func (a *Admin) askNode(i int, req protocol.Request) protocol.Reply {
+	replies := make(chan protocol.Reply, 1)
+	a.group.Nodes[i].Send(req, func(reply protocol.Reply) { replies <- reply })
 	reply := <-replies
 	protocol.ReplaceIfVoteless(&reply)
 	return reply
 }
 
 // askAll sends the same request to every node. It returns ErrNoQuorum unless every node answers.
-func (a *Admin) askAll(ctx context.Context, req node.Request) (broadcast.Tally, error) {
-	return a.askEach(ctx, func(int) node.Request { return req })
+func (a *Admin) askAll(ctx context.Context, req protocol.Request) (broadcast.Tally, error) {
+	return a.askEach(ctx, func(int) protocol.Request { return req })
 }
 
 // askEach is like askAll, with a request of its own for each node.
-func (a *Admin) askEach(ctx context.Context, requestFor func(i int) node.Request) (broadcast.Tally, error) {
+func (a *Admin) askEach(ctx context.Context, requestFor func(i int) protocol.Request) (broadcast.Tally, error) {
 	t, err := a.group.GatherPages(ctx, requestFor)
 	if err != nil {
 		return broadcast.Tally{}, errs.OrGaveUp(ctx, err, nil)

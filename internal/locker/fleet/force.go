@@ -12,8 +12,8 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/broadcast"
 	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/internal/locker/settings"
+	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -116,7 +116,7 @@ func (a *Admin) nodesThatMayWaitForSilentOnes(ctx context.Context) (waiting []in
 	if err != nil || marks.Count(quorum.Unknown) == 0 || marks.Count(quorum.Granted) >= a.requiredVoters() {
 		return nil
 	}
-	hasLongLocks := func(reply node.Reply) bool { return protocol.MarkReplyOf(&reply).LongLockTTL > 0 }
+	hasLongLocks := func(reply protocol.Reply) bool { return protocol.MarkReplyOf(&reply).LongLockTTL > 0 }
 	if !slices.ContainsFunc(marks.Replies, hasLongLocks) {
 		return nil
 	}
@@ -197,7 +197,7 @@ func (r fleetReading) spreadPlaceholders(ctx context.Context) {
 func (r fleetReading) checkNoNodeVotes() error {
 	group := r.admin.group
 	if i := slices.IndexFunc(r.survey.Replies, isReplica); i >= 0 {
-		return errs.Config([]error{group.NodeError(i, node.ErrReplica)})
+		return errs.Config([]error{group.NodeError(i, nodeerror.ErrReplica)})
 	}
 	if r.voting == 0 {
 		return nil

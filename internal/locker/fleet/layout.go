@@ -10,7 +10,6 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -45,7 +44,7 @@ func (a *Admin) ConfirmLayout(ctx context.Context, stallTimeout time.Duration) e
 		return err
 	}
 	for i, reply := range t.Replies {
-		if errors.Is(reply.Err, node.ErrClientConfig) {
+		if errors.Is(reply.Err, nodeerror.ErrClientConfig) {
 			return errs.Detail(errs.ErrConfig, a.group.NodeError(i, reply.Err))
 		}
 	}
@@ -66,10 +65,10 @@ func (a *Admin) sendEmptyPoll(ctx context.Context, stallTimeout time.Duration) (
 	return a.group.GatherWithin(ctx, poll, stallTimeout)
 }
 
-func lacksEpoch(reply *node.Reply) bool { return errors.Is(reply.Err, nodeerror.ErrNoValidEpoch) }
+func lacksEpoch(reply *protocol.Reply) bool { return errors.Is(reply.Err, nodeerror.ErrNoValidEpoch) }
 
 // showsOwnLayout reports whether the reply to a Poll comes from a node whose epoch has the client's layout.
-func showsOwnLayout(reply *node.Reply) bool {
-	inQuarantine := errors.Is(reply.Err, node.ErrQuarantine) && reply.Left > 0
+func showsOwnLayout(reply *protocol.Reply) bool {
+	inQuarantine := errors.Is(reply.Err, nodeerror.ErrQuarantine) && reply.Left > 0
 	return reply.Vote == quorum.Granted || inQuarantine || reply.Behind
 }

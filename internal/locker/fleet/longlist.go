@@ -8,7 +8,6 @@ import (
 
 	"github.com/quorumlock/redlock/internal/locker/broadcast"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -72,7 +71,7 @@ func (a *Admin) readPage(i int, read protocol.ReadLongLocks) (protocol.LongLockP
 // askAboutLongLocks sends a request to node i, and returns an error unless the node answers. The request gets the stall
 // timeout, because one late page would otherwise cost the whole copy, and a single lock may be too large for the node
 // timeout.
-func (a *Admin) askAboutLongLocks(i int, req node.Request) (node.Reply, error) {
+func (a *Admin) askAboutLongLocks(i int, req protocol.Request) (protocol.Reply, error) {
 	protocol.SetStallTimeout(&req, &protocol.StallTimeout{Limit: a.group.Settings.StallTimeout})
 	reply := a.askNode(i, req)
 	if reply.Vote != quorum.Unknown {
@@ -88,7 +87,7 @@ func (a *Admin) askAboutLongLocks(i int, req node.Request) (node.Reply, error) {
 // askAboutEach sends the nodes one request of an operation for each lock, a page at a time. It returns the replies once
 // all have come or failed. skip is nil, or has the [broadcast.Delivery.KnownVotes] of the nodes that are not asked.
 func (a *Admin) askAboutEach(
-	locks []protocol.LongLock, op node.Op, skip []quorum.Vote, requestFor func(protocol.Entry) node.Request,
+	locks []protocol.LongLock, op protocol.Op, skip []quorum.Vote, requestFor func(protocol.Entry) protocol.Request,
 ) []broadcast.Tally {
 	var tallies []broadcast.Tally
 	for page := range a.pageSizerFor(allNodes, op).pages(locks, a.group.Size()) {

@@ -10,7 +10,6 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 )
 
 const (
@@ -25,7 +24,7 @@ const (
 // An idle master behind Sentinel answers only after a replica has acknowledged a new write. The handshake of a Locker
 // without the restart guard does not wait for that, and an operator's call has no retries of its own.
 func (a *Admin) readAllMarks(ctx context.Context) (broadcast.Tally, error) {
-	isUnconfirmed := func(r node.Reply) bool { return errors.Is(r.Err, nodeerror.ErrReplicaUnconfirmed) }
+	isUnconfirmed := func(r protocol.Reply) bool { return errors.Is(r.Err, nodeerror.ErrReplicaUnconfirmed) }
 	giveUpAt := time.Now().Add(acknowledgementWait)
 	for {
 		marks, err := a.askAll(ctx, protocol.Mark{}.Request())

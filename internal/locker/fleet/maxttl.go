@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/locker/errs"
+	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 )
 
 // ErrNoMaxTTL is the reason why SetMaxTTL fails if no node has an epoch. It does not advise Bootstrap, because
@@ -23,9 +23,9 @@ func (a *Admin) SetMaxTTL(ctx context.Context, maxTTL time.Duration) (changed bo
 	}
 	// The nodes store whole milliseconds, rounded up.
 	maxTTL = (maxTTL + time.Millisecond - 1).Truncate(time.Millisecond)
-	hasMaxTTL := func(r node.Reply) bool { return r.MaxTTL != 0 }
-	differs := func(r node.Reply) bool { return hasMaxTTL(r) && r.MaxTTL != maxTTL }
-	wasChanged := func(r node.Reply) bool { return r.Err == nil && differs(r) }
+	hasMaxTTL := func(r protocol.Reply) bool { return r.MaxTTL != 0 }
+	differs := func(r protocol.Reply) bool { return hasMaxTTL(r) && r.MaxTTL != maxTTL }
+	wasChanged := func(r protocol.Reply) bool { return r.Err == nil && differs(r) }
 
 	// Each pass first reads every node's MaxTTL, so that nothing is written while a node is down. After a write
 	// the loop reads again, because a node that was catching up may have copied the old value meanwhile.
@@ -46,7 +46,7 @@ func (a *Admin) SetMaxTTL(ctx context.Context, maxTTL time.Duration) (changed bo
 		if slices.ContainsFunc(written.Replies, wasChanged) {
 			changed = true
 		}
-		if errors.Is(err, node.ErrClientConfig) {
+		if errors.Is(err, nodeerror.ErrClientConfig) {
 			return changed, errs.Config(written.NodeErrors())
 		}
 		if err != nil {

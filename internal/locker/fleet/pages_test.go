@@ -12,7 +12,6 @@ import (
 
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/test/require"
-	"github.com/quorumlock/redlock/node"
 )
 
 // These tests check the requests that a copy of long locks makes, and what it does if one is lost.
@@ -99,7 +98,7 @@ func TestCopyIsRetriedAfterAnyLostRequest(t *testing.T) {
 			f := newFleetWithNodeBehind(3)
 			f.nodes[1].addLongLock("k", time.Hour)
 			count := 0
-			f.beforeReply = func(_ *stubNode, req node.Request) {
+			f.beforeReply = func(_ *stubNode, req protocol.Request) {
 				if req.Op == protocol.OpReadLongLocks || req.Op == protocol.OpFindTombstone {
 					time.Sleep(2 * f.group.Settings.NodeTimeout)
 				}

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 )
 
 const (
@@ -50,12 +49,12 @@ func newPageSizer(nodeTimeout time.Duration) *pageSizer {
 // direction than in the other.
 type pageRoute struct {
 	node int
-	op   node.Op
+	op   protocol.Op
 }
 
 // pageSizerFor returns the pageSizer for one operation on node i. It outlasts a copy, so that an attempt that has timed
 // out is followed by one with smaller pages.
-func (a *Admin) pageSizerFor(i int, op node.Op) *pageSizer {
+func (a *Admin) pageSizerFor(i int, op protocol.Op) *pageSizer {
 	initial := newPageSizer(a.group.Settings.NodeTimeout)
 	if !a.beginsWithSmallPages.Load() {
 		// A client that has missed the quarantine may be a scheduled job, which would exit before small pages have grown.

@@ -12,7 +12,6 @@ import (
 
 	"github.com/quorumlock/redlock/internal/locker/broadcast"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -218,7 +217,7 @@ func (c *placeholderCopy) readHolders(placeholders []protocol.LongLock, nodes []
 	byKey := func(a, b protocol.LongLock) int { return cmp.Compare(a.Key, b.Key) }
 	haveSameKey := func(a, b protocol.LongLock) bool { return a.Key == b.Key }
 	onePerKey := slices.CompactFunc(slices.SortedFunc(slices.Values(placeholders), byKey), haveSameKey)
-	tallies := c.admin.askAboutEach(onePerKey, protocol.OpInspect, skip, func(entry protocol.Entry) node.Request {
+	tallies := c.admin.askAboutEach(onePerKey, protocol.OpInspect, skip, func(entry protocol.Entry) protocol.Request {
 		return protocol.Inspect{Key: entry.Key, ListsAll: true, CutsValue: true}.Request()
 	})
 	holdersByKey := make(map[string]broadcast.Tally)
@@ -278,13 +277,13 @@ func (c *placeholderCopy) classify(value string, first, latest broadcast.Tally) 
 }
 
 // hasValue reports whether the reply to an Inspect shows the value as a holder of the key.
-func hasValue(reply *node.Reply, value string) bool {
+func hasValue(reply *protocol.Reply, value string) bool {
 	return reply.Holder == value || slices.Contains(reply.Readers, value)
 }
 
 // hasConflictingHolder takes the reply to an Inspect that lacks the value, and reports whether the key has a holder
 // that cannot share it with the value.
-func hasConflictingHolder(reply *node.Reply, value string) bool {
+func hasConflictingHolder(reply *protocol.Reply, value string) bool {
 	canShare := protocol.IsReader(value) && protocol.IsReadersMarker(reply.Holder)
 	return reply.Holder != "" && !canShare
 }

@@ -8,7 +8,6 @@ import (
 
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/test/require"
-	"github.com/quorumlock/redlock/node"
 )
 
 const dailyJob = "daily"
@@ -34,7 +33,7 @@ type unresponsiveNode struct{}
 
 func (unresponsiveNode) Addr() string { return "unresponsive" }
 
-func (unresponsiveNode) Send(_ node.Request, done func(node.Reply)) { done(timedOut) }
+func (unresponsiveNode) Send(_ protocol.Request, done func(protocol.Reply)) { done(timedOut) }
 
 func TestPlaceholderIsCopiedAndNodeVotesWhileAnotherIsDown(t *testing.T) {
 	runWithModelNodes(t, func(t *testing.T, admin *Admin, nodes []*modelNode) {
@@ -170,11 +169,11 @@ func TestCopyOfPlaceholdersStopsWithoutTheTurn(t *testing.T) {
 // flakyNode times out on the first request of an operation.
 type flakyNode struct {
 	*modelNode
-	op        node.Op
+	op        protocol.Op
 	hasFailed bool
 }
 
-func (n *flakyNode) Send(req node.Request, done func(node.Reply)) {
+func (n *flakyNode) Send(req protocol.Request, done func(protocol.Reply)) {
 	if req.Op == n.op && !n.hasFailed {
 		n.hasFailed = true
 		done(timedOut)
@@ -228,11 +227,11 @@ func TestPlaceholderIsNotCopiedIfItsKeyHasAnotherHolder(t *testing.T) {
 // hookedNode calls a function before it executes each request of an operation.
 type hookedNode struct {
 	*modelNode
-	op     node.Op
+	op     protocol.Op
 	before func()
 }
 
-func (n hookedNode) Send(req node.Request, done func(node.Reply)) {
+func (n hookedNode) Send(req protocol.Request, done func(protocol.Reply)) {
 	if req.Op == n.op {
 		n.before()
 	}

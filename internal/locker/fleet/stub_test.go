@@ -18,8 +18,8 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/event"
 	"github.com/quorumlock/redlock/internal/locker/settings"
 	"github.com/quorumlock/redlock/internal/locker/tokens"
+	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -29,13 +29,13 @@ import (
 var (
 	errDenied = errors.New("NOPERM")
 
-	granted  = node.Reply{Vote: quorum.Granted, Sent: true}
-	refused  = node.Reply{Vote: quorum.Refused, Sent: true}
-	timedOut = node.Reply{Vote: quorum.Unknown, Sent: true, Err: node.ErrTimeout}
+	granted  = protocol.Reply{Vote: quorum.Granted, Sent: true}
+	refused  = protocol.Reply{Vote: quorum.Refused, Sent: true}
+	timedOut = protocol.Reply{Vote: quorum.Unknown, Sent: true, Err: nodeerror.ErrTimeout}
 	// denied comes from a server that answers, but whose user lacks a permission.
-	denied = node.Reply{Vote: quorum.Unknown, Sent: true, Permanent: true, Err: errDenied}
+	denied = protocol.Reply{Vote: quorum.Unknown, Sent: true, Permanent: true, Err: errDenied}
 	// handshakeFailed comes from a node whose handshake has failed, so that the request was never sent.
-	handshakeFailed = node.Reply{Vote: quorum.Unknown, Permanent: true, Err: errDenied}
+	handshakeFailed = protocol.Reply{Vote: quorum.Unknown, Permanent: true, Err: errDenied}
 )
 
 // stubNode reports its fields, and grants every change.
@@ -43,7 +43,7 @@ type stubNode struct {
 	fleet    *stubFleet
 	name     string
 	identity string
-	state    node.State
+	state    protocol.State
 	// mark is the reply to a Mark, without the time.
 	mark       protocol.MarkReply
 	clockAhead time.Duration
@@ -52,15 +52,15 @@ type stubNode struct {
 	// replyDelays are the times that the next replies take to come back.
 	replyDelays []time.Duration
 	// failure, if set, is the reply to every request.
-	failure *node.Reply
+	failure *protocol.Reply
 	// replyByOp replaces the reply to all requests of an operation.
-	replyByOp map[node.Op]node.Reply
-	requests  []node.Request
+	replyByOp map[protocol.Op]protocol.Reply
+	requests  []protocol.Request
 }
 
 func (n *stubNode) Addr() string { return n.name }
 
-func (n *stubNode) Send(req node.Request, done func(node.Reply)) {
+func (n *stubNode) Send(req protocol.Request, done func(protocol.Reply)) {
 	n.requests = append(n.requests, req)
 	n.fleet.requestCount++
 	if n.fleet.beforeReply != nil {
@@ -84,7 +84,7 @@ func (n *stubNode) Send(req node.Request, done func(node.Reply)) {
 	}
 }
 
-func (n *stubNode) answer(req node.Request) node.Reply {
+func (n *stubNode) answer(req protocol.Request) protocol.Reply {
 	now := microsFromNow(n.clockAhead)
 	switch req.Op {
 	case protocol.OpSurvey:
@@ -96,7 +96,7 @@ func (n *stubNode) answer(req node.Request) node.Reply {
 	case protocol.OpReadLongLocks:
 		return protocol.LongLockPage{Votes: n.mark.CaughtUp, Data: n.identity, Locks: n.longLocks}.Reply()
 	case protocol.OpSetMaxTTL:
-		reply := node.Reply{Vote: quorum.Granted, MaxTTL: n.mark.MaxTTL}
+		reply := protocol.Reply{Vote: quorum.Granted, MaxTTL: n.mark.MaxTTL}
 		n.mark.MaxTTL = time.Duration(protocol.CeilMillis(req.TTL)) * time.Millisecond
 		return reply
 	case protocol.OpVouch:
@@ -106,14 +106,14 @@ func (n *stubNode) answer(req node.Request) node.Reply {
 }
 
 func (n *stubNode) startVoting() {
-	n.state = node.Valid
+	n.state = protocol.StateValid
 	n.mark.CaughtUp = true
 	n.mark.MaxTTL = cmp.Or(n.mark.MaxTTL, quarantine)
 }
 
 // endQuarantine leaves the node with only its catch-up to do.
 func (n *stubNode) endQuarantine() {
-	n.state = node.Valid
+	n.state = protocol.StateValid
 	n.mark.CaughtUp = false
 }
 
@@ -123,8 +123,8 @@ func (n *stubNode) addLongLock(key string, left time.Duration) {
 }
 
 // received returns the requests of one operation that the node has received.
-func (n *stubNode) received(op node.Op) []node.Request {
-	return slices.DeleteFunc(slices.Clone(n.requests), func(req node.Request) bool { return req.Op != op })
+func (n *stubNode) received(op protocol.Op) []protocol.Request {
+	return slices.DeleteFunc(slices.Clone(n.requests), func(req protocol.Request) bool { return req.Op != op })
 }
 
 // stubFleet is an Admin with its nodes, and all that it has reported.
@@ -139,7 +139,7 @@ type stubFleet struct {
 	// lostRequest is the number of a request that gets no answer, counted from 1 across all nodes.
 	lostRequest int
 	// beforeReply, if set, is called before a node answers.
-	beforeReply func(n *stubNode, req node.Request)
+	beforeReply func(n *stubNode, req protocol.Request)
 }
 
 // newStubFleet returns a fleet of new and empty nodes.
@@ -157,7 +157,7 @@ func newStubFleet(size int) *stubFleet {
 	}
 	for i := range size {
 		name := "node" + strconv.Itoa(i)
-		n := &stubNode{fleet: f, name: name, identity: "data of " + name, state: node.Blank, replyByOp: map[node.Op]node.Reply{}}
+		n := &stubNode{fleet: f, name: name, identity: "data of " + name, state: protocol.StateBlank, replyByOp: map[protocol.Op]protocol.Reply{}}
 		f.nodes = append(f.nodes, n)
 		group.Nodes = append(group.Nodes, n)
 	}
@@ -175,7 +175,7 @@ func newVotingFleet(size int) *stubFleet {
 }
 
 // countReceived returns how many requests of one operation all nodes have received.
-func (f *stubFleet) countReceived(op node.Op) int {
+func (f *stubFleet) countReceived(op protocol.Op) int {
 	count := 0
 	for _, n := range f.nodes {
 		count += len(n.received(op))

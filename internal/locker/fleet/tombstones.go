@@ -3,7 +3,6 @@ package fleet
 import (
 	"github.com/quorumlock/redlock/internal/locker/broadcast"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 )
 
 // This file finishes the releases of long locks that some nodes have missed (R19). A node that has seen such a release
@@ -48,7 +47,7 @@ func (j *copyJob) finishReleases(locks []protocol.LongLock) (ended []protocol.Lo
 // releaseEnded is finishReleases for one page.
 func (a *Admin) releaseEnded(locks []protocol.LongLock) (ended []protocol.LongLock) {
 	ended = a.findEnded(locks)
-	a.askAboutEach(ended, protocol.OpRelease, nil, func(entry protocol.Entry) node.Request {
+	a.askAboutEach(ended, protocol.OpRelease, nil, func(entry protocol.Entry) protocol.Request {
 		return protocol.Release{Key: entry.Key, Value: entry.Value}.Request()
 	})
 	return ended
@@ -57,7 +56,7 @@ func (a *Admin) releaseEnded(locks []protocol.LongLock) (ended []protocol.LongLo
 // findEnded returns the values whose tombstones prove that nobody holds them. One of a release is enough. Those of a
 // ForceUnlock must leave no majority that could still have the value.
 func (a *Admin) findEnded(locks []protocol.LongLock) (ended []protocol.LongLock) {
-	tallies := a.askAboutEach(locks, protocol.OpFindTombstone, nil, func(entry protocol.Entry) node.Request {
+	tallies := a.askAboutEach(locks, protocol.OpFindTombstone, nil, func(entry protocol.Entry) protocol.Request {
 		return protocol.FindTombstone(entry).Request()
 	})
 	for k, tally := range tallies {
@@ -71,5 +70,5 @@ func (a *Admin) findEnded(locks []protocol.LongLock) (ended []protocol.LongLock)
 }
 
 func countTombstones(tally broadcast.Tally, kind protocol.Tombstone) int {
-	return broadcast.Count(tally.Replies, func(reply *node.Reply) bool { return protocol.TombstoneOf(reply) == kind })
+	return broadcast.Count(tally.Replies, func(reply *protocol.Reply) bool { return protocol.TombstoneOf(reply) == kind })
 }

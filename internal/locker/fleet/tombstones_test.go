@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 )
 
 // A tombstone records on a node that a long lock was released. A catch-up uses it to finish the release on nodes that
@@ -98,7 +97,7 @@ func TestTombstonesOfAForcedUnlockCountOnlyIfNoMajorityIsLeft(t *testing.T) {
 // The lock k is released just before a stale copy of it reaches every node. Comparing the nodes cannot reveal that, so
 // the catch-up must rely on the tombstones (records of the release) to delete the copies.
 func TestLockReleasedWhileAllNodesCatchUpStaysReleased(t *testing.T) {
-	for name, end := range map[string]node.Request{
+	for name, end := range map[string]protocol.Request{
 		"release":       protocol.Release{Key: "k", Value: "holder"}.Request(),
 		"forced unlock": protocol.Force{Key: "k", Values: []string{"holder"}}.Request(),
 	} {
@@ -109,7 +108,7 @@ func TestLockReleasedWhileAllNodesCatchUpStaysReleased(t *testing.T) {
 					n.restartWithData()
 				}
 				time.Sleep(2 * quarantine)
-				nodes[0].beforeCopy(func(copyRequest node.Request) {
+				nodes[0].beforeCopy(func(copyRequest protocol.Request) {
 					for _, n := range nodes {
 						n.execute(end)
 						n.execute(copyRequest)
@@ -131,7 +130,7 @@ func TestCatchUpRemovesALockReleasedJustBeforeItsCopyArrives(t *testing.T) {
 		nodes[0].restartEmpty()
 		nodes[1].restartEmpty()
 		time.Sleep(2 * quarantine)
-		nodes[0].beforeCopy(func(node.Request) {
+		nodes[0].beforeCopy(func(protocol.Request) {
 			for _, n := range nodes {
 				n.release("k")
 			}

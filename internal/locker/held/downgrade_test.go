@@ -9,14 +9,14 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/test/require"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 	"github.com/quorumlock/redlock/redlock"
 )
 
 var (
-	slotMoves  = grants.exceptFor(isResume, always(node.Reply{Vote: quorum.Unknown, Sent: true, Err: nodeerror.ErrSlotMoving}))
+	slotMoves  = grants.exceptFor(isResume, always(protocol.Reply{Vote: quorum.Unknown, Sent: true, Err: nodeerror.ErrSlotMoving}))
 	bestEffort = redlock.WithBestEffort()
 )
 

@@ -13,7 +13,6 @@ import (
 	"github.com/quorumlock/redlock/internal/opaque"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/test/require"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 )
 
@@ -65,7 +64,7 @@ func TestCallsOnAnEndedLockReportTheCause(t *testing.T) {
 			h.Lock().Lose(nil)
 
 			require.Equal(f, "releases", len(f.sendTimes(isRelease)), ending.releases)
-			require.Equal(f, "all requests", len(f.sendTimes(func(node.Request) bool { return true })), 1+ending.releases)
+			require.Equal(f, "all requests", len(f.sendTimes(func(protocol.Request) bool { return true })), 1+ending.releases)
 			require.Equal(f, "locks and timers", fmt.Sprint(len(f.table.Locks()), f.table.Scheduled()), "0 0")
 			last := f.eventsOf(ending.event)
 			require.Equal(f, "last events, and the time held", fmt.Sprint(len(last), last[0].Held), fmt.Sprint(1, heldFor))
@@ -150,7 +149,7 @@ func TestUnlockOfALostLockAwaitsBothValuesOfItsDowngrade(t *testing.T) {
 			old := lock.Value()
 			f.setNodePolicy(failsBusy)
 			require.ErrorIs(f, lock.Downgrade(f.Context()), redlock.ErrLost)
-			isSlow := func(req node.Request) bool { return (req.Value == old) == slowOneIsOld }
+			isSlow := func(req protocol.Request) bool { return (req.Value == old) == slowOneIsOld }
 			f.setNodePolicy(grants.exceptFor(isSlow, grants.after(sec)))
 			require.ErrorIs(f, lock.Unlock(f.Context()), redlock.ErrLost)
 			require.Equal(f, "took", time.Since(f.began), time.Second)

@@ -34,31 +34,31 @@ const (
 )
 
 // replyPolicy returns the node's reply to a request, and the delay before that reply.
-type replyPolicy func(node.Request) (node.Reply, time.Duration)
+type replyPolicy func(protocol.Request) (protocol.Reply, time.Duration)
 
-func always(reply node.Reply) replyPolicy {
-	return func(node.Request) (node.Reply, time.Duration) { return reply, 0 }
+func always(reply protocol.Reply) replyPolicy {
+	return func(protocol.Request) (protocol.Reply, time.Duration) { return reply, 0 }
 }
 
 var (
-	grants    = always(node.Reply{Vote: quorum.Granted, Sent: true, Token: 7})
-	refuses   = always(node.Reply{Vote: quorum.Refused, Sent: true})
-	lostData  = always(node.Reply{Vote: quorum.Refused, Sent: true, State: protocol.StateBlank})
-	failsBusy = always(node.Reply{Vote: quorum.Unknown, Sent: true, Err: errors.New("busy")})
-	down      = always(node.Reply{Vote: quorum.Unknown, Err: errors.New("down")})
+	grants    = always(protocol.Reply{Vote: quorum.Granted, Sent: true, Token: 7})
+	refuses   = always(protocol.Reply{Vote: quorum.Refused, Sent: true})
+	lostData  = always(protocol.Reply{Vote: quorum.Refused, Sent: true, State: protocol.StateBlank})
+	failsBusy = always(protocol.Reply{Vote: quorum.Unknown, Sent: true, Err: errors.New("busy")})
+	down      = always(protocol.Reply{Vote: quorum.Unknown, Err: errors.New("down")})
 )
 
 // after delays the answers of a policy.
 func (p replyPolicy) after(delay time.Duration) replyPolicy {
-	return func(req node.Request) (node.Reply, time.Duration) {
+	return func(req protocol.Request) (protocol.Reply, time.Duration) {
 		reply, _ := p(req)
 		return reply, delay
 	}
 }
 
 // exceptFor uses the other policy for matching requests.
-func (p replyPolicy) exceptFor(matches func(node.Request) bool, other replyPolicy) replyPolicy {
-	return func(req node.Request) (node.Reply, time.Duration) {
+func (p replyPolicy) exceptFor(matches func(protocol.Request) bool, other replyPolicy) replyPolicy {
+	return func(req protocol.Request) (protocol.Reply, time.Duration) {
 		if matches(req) {
 			return other(req)
 		}
@@ -66,16 +66,18 @@ func (p replyPolicy) exceptFor(matches func(node.Request) bool, other replyPolic
 	}
 }
 
-func isCheck(req node.Request) bool        { return req.Op == node.Extend && protocol.ExtendOf(&req).Check }
-func isRenewal(req node.Request) bool      { return req.Op == node.Extend && !isCheck(req) }
-func isLongRenewal(req node.Request) bool  { return isRenewal(req) && req.TTL > shortTTL }
-func isShortRenewal(req node.Request) bool { return isRenewal(req) && req.TTL <= shortTTL }
-func isResume(req node.Request) bool       { return req.Op == node.Resume }
-func isRelease(req node.Request) bool      { return req.Op == node.Release }
+func isCheck(req protocol.Request) bool {
+	return req.Op == protocol.OpExtend && protocol.ExtendOf(&req).Check
+}
+func isRenewal(req protocol.Request) bool      { return req.Op == protocol.OpExtend && !isCheck(req) }
+func isLongRenewal(req protocol.Request) bool  { return isRenewal(req) && req.TTL > shortTTL }
+func isShortRenewal(req protocol.Request) bool { return isRenewal(req) && req.TTL <= shortTTL }
+func isResume(req protocol.Request) bool       { return req.Op == protocol.OpResume }
+func isRelease(req protocol.Request) bool      { return req.Op == protocol.OpRelease }
 
 // sentRequest is a request with its time since the start of the test.
 type sentRequest struct {
-	node.Request
+	protocol.Request
 	at time.Duration
 }
 
@@ -141,7 +143,7 @@ func (f *fixture) closeAndRequireNoLeaks() {
 
 func (f *fixture) Addr() string { return "node" }
 
-func (f *fixture) Send(req node.Request, done func(node.Reply)) {
+func (f *fixture) Send(req protocol.Request, done func(protocol.Reply)) {
 	f.mu.Lock()
 	f.sent = append(f.sent, sentRequest{Request: req, at: time.Since(f.began)})
 	reply, delay := f.policy(req)
@@ -202,7 +204,7 @@ func (f *fixture) sleepUntil(at time.Duration) {
 }
 
 // requests returns the requests so far that match.
-func (f *fixture) requests(matches func(node.Request) bool) []sentRequest {
+func (f *fixture) requests(matches func(protocol.Request) bool) []sentRequest {
 	synctest.Wait()
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -210,7 +212,7 @@ func (f *fixture) requests(matches func(node.Request) bool) []sentRequest {
 }
 
 // sendTimes returns when the requests that match were sent.
-func (f *fixture) sendTimes(matches func(node.Request) bool) (times []time.Duration) {
+func (f *fixture) sendTimes(matches func(protocol.Request) bool) (times []time.Duration) {
 	for _, r := range f.requests(matches) {
 		times = append(times, r.at)
 	}
@@ -218,7 +220,7 @@ func (f *fixture) sendTimes(matches func(node.Request) bool) (times []time.Durat
 }
 
 // assertSentAt checks when the matching requests were sent, measured from the start of the test, as in "[0s 1s]".
-func (f *fixture) assertSentAt(matches func(node.Request) bool, want string) {
+func (f *fixture) assertSentAt(matches func(protocol.Request) bool, want string) {
 	f.Helper()
 	if got := fmt.Sprint(f.sendTimes(matches)); got != want {
 		f.Errorf("requests were sent at %s, want %s", got, want)

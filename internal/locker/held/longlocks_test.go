@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/locker/event"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/test/require"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 )
 
@@ -268,7 +268,7 @@ func TestOneRequestAtATimeChecksOrRenewsALock(t *testing.T) {
 
 // A renewal runs on the goroutine that delivers the node's replies, which an observer must not block by calling Unlock.
 func TestLossThatARenewalFindsIsEmittedOnAnotherGoroutine(t *testing.T) {
-	for title, isRefused := range map[string]func(node.Request) bool{"long": isLongRenewal, "short": isShortRenewal} {
+	for title, isRefused := range map[string]func(protocol.Request) bool{"long": isLongRenewal, "short": isShortRenewal} {
 		runWithLocker(t, title, func(f *fixture) {
 			unblock := make(chan struct{})
 			defer close(unblock)

@@ -26,20 +26,20 @@ import (
 // grantingNode grants every request. It delays only its replies to releases.
 type grantingNode struct {
 	releaseDelay time.Duration
-	before       func(node.Request) // if set, is called first
+	before       func(protocol.Request) // if set, is called first
 	sent         atomic.Int32
 	released     atomic.Int32
 }
 
 func (n *grantingNode) Addr() string { return "granting" }
 
-func (n *grantingNode) Send(req node.Request, done func(node.Reply)) {
+func (n *grantingNode) Send(req protocol.Request, done func(protocol.Reply)) {
 	n.sent.Add(1)
 	if n.before != nil {
 		n.before(req)
 	}
-	reply := node.Reply{Vote: quorum.Granted, Sent: true, Token: req.Token}
-	if req.Op != node.Release || n.releaseDelay == 0 {
+	reply := protocol.Reply{Vote: quorum.Granted, Sent: true, Token: req.Token}
+	if req.Op != protocol.OpRelease || n.releaseDelay == 0 {
 		done(reply)
 		return
 	}
@@ -112,8 +112,8 @@ func TestUnlockDuringRenewal(t *testing.T) {
 		handle := mustLockHandle(t, locker)
 		unlocked := make(chan error)
 		extended := make(chan struct{})
-		nodes[2].before = func(req node.Request) {
-			if req.Op == node.Extend {
+		nodes[2].before = func(req protocol.Request) {
+			if req.Op == protocol.OpExtend {
 				go func() { unlocked <- handle.Unlock(context.Background()) }()
 				<-handle.Context().Done()
 			}
@@ -174,7 +174,7 @@ func TestAcquireRacingWithCloseReturnsErrClosed(t *testing.T) {
 			}
 		}))
 		parts := internalsOf(locker)
-		nodes[2].before = func(node.Request) { parts.Group.Closing = closed }
+		nodes[2].before = func(protocol.Request) { parts.Group.Closing = closed }
 		lock, err := locker.TryLock(t.Context(), "x")
 		if unreleased := len(parts.Claims.Tracked()); lock != nil || err != redlock.ErrClosed || unreleased != 0 {
 			t.Fatalf("lock %v, error %v, %d claims not released", lock, err, unreleased)

@@ -12,8 +12,8 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/broadcast"
 	"github.com/quorumlock/redlock/internal/locker/claim"
 	"github.com/quorumlock/redlock/internal/locker/errs"
+	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -138,9 +138,9 @@ var (
 
 // explainMissingGrant returns why one node has not confirmed a lock. It returns nil if the node was not asked,
 // because the other nodes had already decided.
-func explainMissingGrant(reply node.Reply, everGranted bool) error {
+func explainMissingGrant(reply protocol.Reply, everGranted bool) error {
 	switch {
-	case reply.Err == node.ErrWithdrawn:
+	case reply.Err == nodeerror.ErrWithdrawn:
 		return nil
 	case reply.Err != nil:
 		return reply.Err

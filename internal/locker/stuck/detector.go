@@ -15,7 +15,6 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/broadcast"
 	"github.com/quorumlock/redlock/internal/locker/claim"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 )
 
 // threshold is how long calls must wait behind one holder before it is logged.
@@ -87,7 +86,7 @@ func (d *Detector) Unwatch(key string, holderHasLeft bool) {
 }
 
 // Observe takes the reply of node i to a poll or to a refused request for the lock with the given key.
-func (d *Detector) Observe(key string, i int, reply *node.Reply) {
+func (d *Detector) Observe(key string, i int, reply *protocol.Reply) {
 	value := reply.Holder
 	if claim.ShowsDataKey(reply) {
 		value = "" // A data key has its own warning.

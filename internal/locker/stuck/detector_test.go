@@ -14,6 +14,7 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/node"
 
+	"github.com/quorumlock/redlock/internal/protocol"
 	_ "github.com/quorumlock/redlock/internal/test/racecrash" // This lets synctest run under -race.
 )
 
@@ -47,7 +48,7 @@ func runWithDetector(t *testing.T, title string, test func(f *fixture)) {
 func (f *fixture) fail(key string, valueByNode ...string) {
 	f.Watch(key)
 	for i, value := range valueByNode {
-		f.Observe(key, i, &node.Reply{Holder: value, Left: time.Second})
+		f.Observe(key, i, &protocol.Reply{Holder: value, Left: time.Second})
 	}
 	f.Unwatch(key, false)
 }

@@ -8,7 +8,6 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/broadcast"
 	"github.com/quorumlock/redlock/internal/locker/claim"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 )
 
 const (
@@ -52,9 +51,9 @@ func (d *Detector) checkPermits(family string, permits int, w *watch) {
 }
 
 // holderOnMajority returns the value that a majority of the replies shows, or "".
-func holderOnMajority(replies []node.Reply) string {
+func holderOnMajority(replies []protocol.Reply) string {
 	for _, candidate := range replies {
-		hasSameHolder := func(reply *node.Reply) bool { return reply.Holder == candidate.Holder }
+		hasSameHolder := func(reply *protocol.Reply) bool { return reply.Holder == candidate.Holder }
 		if broadcast.IsMajority(replies, hasSameHolder) {
 			return candidate.Holder
 		}

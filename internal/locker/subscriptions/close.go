@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -47,7 +46,7 @@ func (m *Manager) awaitLastMessages(ctx context.Context) {
 	}
 	echo := protocol.Echo{LockerID: m.lockerID, Text: protocol.LastMessageText}
 	for _, i := range m.startAwaitingLastMessages() {
-		m.group.Nodes[i].Send(echo.Request(), func(reply node.Reply) {
+		m.group.Nodes[i].Send(echo.Request(), func(reply protocol.Reply) {
 			if reply.Vote != quorum.Granted {
 				m.stopAwaitingLastMessage(i)
 			}
@@ -80,9 +79,9 @@ func (m *Manager) stopAwaitingLastMessage(i int) {
 }
 
 // sendCleanUp sends node i a request that Close waits for. It does not use Retain, which would subscribe again.
-func (m *Manager) sendCleanUp(i int, req node.Request, onReply func()) {
+func (m *Manager) sendCleanUp(i int, req protocol.Request, onReply func()) {
 	m.addCleanUps(1)
-	m.group.Nodes[i].Send(req, func(node.Reply) {
+	m.group.Nodes[i].Send(req, func(protocol.Reply) {
 		onReply()
 		m.addCleanUps(-1)
 	})

@@ -5,14 +5,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/protocol"
 )
 
 // A node may still hand a lock off to a waiter that has just left. Close therefore asks each node to echo a final
 // message, and waits for it. Each row names what Close waits for, and want is how long it takes.
 func TestCloseWaitsOnlyForPossibleHandoffs(t *testing.T) {
 	grantAfter := func(f *fixture, d time.Duration) {
-		time.AfterFunc(d, func() { f.nodes[0].publish(node.Message{Kind: node.Granted, Key: "x", Value: "v"}) })
+		time.AfterFunc(d, func() { f.nodes[0].publish(protocol.Message{Kind: protocol.MessageGranted, Key: "x", Value: "v"}) })
 	}
 	// In each case the last waiter has just left, and the last messages take 5 ms.
 	tests := map[string]struct {

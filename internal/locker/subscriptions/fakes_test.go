@@ -12,7 +12,6 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/settings"
 	"github.com/quorumlock/redlock/internal/protocol"
 	_ "github.com/quorumlock/redlock/internal/test/racecrash" // This lets synctest run under -race.
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -33,31 +32,31 @@ type fakeNode struct {
 	// echoDelay is how long the message of an Echo takes. If it is 0, the message is lost.
 	echoDelay time.Duration
 
-	publish    func(node.Message)
+	publish    func(protocol.Message)
 	setWorking func(bool)
 	opened     atomic.Int32
 	open       atomic.Int32
 
 	mu       sync.Mutex
-	requests []node.Request
+	requests []protocol.Request
 }
 
 func (n *fakeNode) Addr() string { return "fake" }
 
-func (n *fakeNode) Send(req node.Request, done func(node.Reply)) {
+func (n *fakeNode) Send(req protocol.Request, done func(protocol.Reply)) {
 	n.mu.Lock()
 	n.requests = append(n.requests, req)
 	n.mu.Unlock()
-	reply := node.Reply{Vote: quorum.Granted}
+	reply := protocol.Reply{Vote: quorum.Granted}
 	if n.rejectsRequests {
 		reply.Vote = quorum.Unknown
 	} else if req.Op == protocol.OpEcho && n.echoDelay > 0 {
-		time.AfterFunc(n.echoDelay, func() { n.publish(node.Message{Kind: protocol.MessageLast}) })
+		time.AfterFunc(n.echoDelay, func() { n.publish(protocol.Message{Kind: protocol.MessageLast}) })
 	}
 	time.AfterFunc(replyDelay, func() { done(reply) })
 }
 
-func (n *fakeNode) Listen(_ string, onMessage func(node.Message), onStateChange func(bool)) (func(), bool) {
+func (n *fakeNode) Listen(_ string, onMessage func(protocol.Message), onStateChange func(bool)) (func(), bool) {
 	if n.cannotListen {
 		return nil, false
 	}
@@ -68,7 +67,7 @@ func (n *fakeNode) Listen(_ string, onMessage func(node.Message), onStateChange 
 	return func() { n.open.Add(-1) }, true
 }
 
-func (n *fakeNode) received() []node.Request {
+func (n *fakeNode) received() []protocol.Request {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return slices.Clone(n.requests)
@@ -80,7 +79,7 @@ type fakeReceiver struct {
 	offered atomic.Int32
 }
 
-func (r *fakeReceiver) HandleMessage(int, node.Message) bool {
+func (r *fakeReceiver) HandleMessage(int, protocol.Message) bool {
 	r.offered.Add(1)
 	return r.uses
 }

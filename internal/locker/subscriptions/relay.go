@@ -46,7 +46,7 @@ func (m *Manager) RelayIfStranded(release *broadcast.Broadcast, mayHaveValue fun
 
 func (m *Manager) sendRelay(relay protocol.Relay, through []node.Node, repeats int) {
 	for _, n := range through {
-		n.Send(relay.Request(), func(node.Reply) {})
+		n.Send(relay.Request(), func(protocol.Reply) {})
 	}
 	time.AfterFunc(m.group.Settings.Heartbeat(), func() {
 		if repeats == 0 || m.group.Closed() {
@@ -58,13 +58,13 @@ func (m *Manager) sendRelay(relay protocol.Relay, through []node.Node, repeats i
 }
 
 // releaseRelayed releases a value of another Locker on all nodes. Close does not wait for that.
-func (m *Manager) releaseRelayed(message node.Message) {
+func (m *Manager) releaseRelayed(message protocol.Message) {
 	if isFirst := m.recordRelayed(message.Value); !isFirst {
 		return
 	}
 	release := protocol.Release{Key: message.Key, Value: message.Value, RepeatFor: m.group.MaxTTL()}
 	for _, n := range m.group.Nodes {
-		n.Send(release.Request(), func(node.Reply) {})
+		n.Send(release.Request(), func(protocol.Reply) {})
 	}
 }
 

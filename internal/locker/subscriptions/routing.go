@@ -3,13 +3,12 @@ package subscriptions
 import (
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 )
 
 // Receiver takes messages from the nodes.
 type Receiver interface {
 	// HandleMessage gets a message from node i, and reports whether it had a use for the message.
-	HandleMessage(i int, message node.Message) (used bool)
+	HandleMessage(i int, message protocol.Message) (used bool)
 }
 
 // Register routes the messages about a value to a receiver, until Unregister.
@@ -29,7 +28,7 @@ func (m *Manager) Unregister(value string) {
 
 // dispatch delivers a message from node i, to the waiting calls first and to a registered receiver second. A lock
 // value moves only from a waiting call to a receiver, so in this order a message cannot miss both.
-func (m *Manager) dispatch(i int, message node.Message) {
+func (m *Manager) dispatch(i int, message protocol.Message) {
 	switch message.Kind {
 	case protocol.MessageLast:
 		m.stopAwaitingLastMessage(i)
@@ -52,12 +51,12 @@ func (m *Manager) dispatch(i int, message node.Message) {
 
 // cleanUpAfterUnwantedMessage cleans up after a message from node i that nobody wants, because it came too late or is
 // about another key. It releases a key that was handed off, or removes the queue entry of a waiter that has left.
-func (m *Manager) cleanUpAfterUnwantedMessage(i int, message node.Message) {
+func (m *Manager) cleanUpAfterUnwantedMessage(i int, message protocol.Message) {
 	switch message.Kind {
-	case node.Granted:
+	case protocol.MessageGranted:
 		release := protocol.Release{Key: message.Key, Value: message.Value, RepeatFor: m.group.MaxTTL()}
 		m.sendCleanUp(i, release.Request(), func() {})
-	case node.Free:
+	case protocol.MessageFree:
 		m.removeDepartedWaiter(i, message)
 	}
 }
@@ -72,7 +71,7 @@ type entryOnNode struct {
 //
 // Those may have departed too, and each removal makes the node offer free slots to several of them. So an entry has only
 // one removal under way, or the requests would multiply with each round trip.
-func (m *Manager) removeDepartedWaiter(i int, offer node.Message) {
+func (m *Manager) removeDepartedWaiter(i int, offer protocol.Message) {
 	poll := protocol.Poll{
 		Key:        offer.Key,
 		SlotCount:  protocol.SlotCount(offer.Value),

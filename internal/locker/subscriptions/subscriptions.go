@@ -21,6 +21,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/locker/broadcast"
 	"github.com/quorumlock/redlock/internal/locker/errs"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/node"
 )
 
@@ -161,7 +162,7 @@ func (m *Manager) subscribeLocked() {
 		if !ok {
 			continue
 		}
-		onMessage := func(message node.Message) { m.dispatch(i, message) }
+		onMessage := func(message protocol.Message) { m.dispatch(i, message) }
 		onStateChange := func(isUp bool) { m.recordSubscriptionState(up, i, isUp) }
 		stop, ok := listener.Listen(m.lockerID, onMessage, onStateChange)
 		if ok {

@@ -141,7 +141,7 @@ func TestMessageGoesToTheWaitersThenToItsReceiverAndIsOtherwiseUndone(t *testing
 			if test.unregistered {
 				f.Unregister("v")
 			}
-			f.nodes[1].publish(node.Message{Kind: node.Granted, Key: "x", Value: "v"})
+			f.nodes[1].publish(protocol.Message{Kind: protocol.MessageGranted, Key: "x", Value: "v"})
 			offered := receiver.offered.Load()
 			requests := len(f.nodes[1].received())
 			if offered != test.wantOffered || requests != test.wantRequests {
@@ -154,28 +154,28 @@ func TestMessageGoesToTheWaitersThenToItsReceiverAndIsOtherwiseUndone(t *testing
 func TestUnwantedMessageIsUndoneOnItsNode(t *testing.T) {
 	family, _ := keyspace.Space{}.SemaphoreFamily("p")
 	slot := keyspace.Slot(family, 2)
-	removal := func(key string, slots int) []node.Request {
+	removal := func(key string, slots int) []protocol.Request {
 		entries := []protocol.QueueEntry{{Waiter: "gone"}}
-		return []node.Request{protocol.Poll{Key: key, SlotCount: slots, Entries: entries, WakeOthers: true}.Request()}
+		return []protocol.Request{protocol.Poll{Key: key, SlotCount: slots, Entries: entries, WakeOthers: true}.Request()}
 	}
 	tests := []struct {
 		name    string
-		message node.Message
-		want    []node.Request
+		message protocol.Message
+		want    []protocol.Request
 	}{
 		{
 			"a key is released",
-			node.Message{Kind: node.Granted, Key: "x", Value: "v"},
-			[]node.Request{protocol.Release{Key: "x", Value: "v", RepeatFor: maxTTL}.Request()},
+			protocol.Message{Kind: protocol.MessageGranted, Key: "x", Value: "v"},
+			[]protocol.Request{protocol.Release{Key: "x", Value: "v", RepeatFor: maxTTL}.Request()},
 		},
-		{"a waiter leaves the queue of a lock", node.Message{Kind: node.Free, Key: "x", Value: "v", Next: "gone"}, removal("x", 0)},
+		{"a waiter leaves the queue of a lock", protocol.Message{Kind: protocol.MessageFree, Key: "x", Value: "v", Next: "gone"}, removal("x", 0)},
 		{
 			"a waiter leaves the queue of a semaphore",
-			node.Message{Kind: node.Free, Key: slot, Value: protocol.WithSlotCount("v", 3), Next: "gone"},
+			protocol.Message{Kind: protocol.MessageFree, Key: slot, Value: protocol.WithSlotCount("v", 3), Next: "gone"},
 			removal(family, 3),
 		},
-		{"a waiter for one slot by its name", node.Message{Kind: node.Free, Key: slot, Value: "v", Next: "gone"}, removal(slot, 0)},
-		{"a notification about a waiter needs no request", node.Message{Kind: node.Waits, Key: "x", Value: "v"}, nil},
+		{"a waiter for one slot by its name", protocol.Message{Kind: protocol.MessageFree, Key: slot, Value: "v", Next: "gone"}, removal(slot, 0)},
+		{"a notification about a waiter needs no request", protocol.Message{Kind: protocol.MessageWaits, Key: "x", Value: "v"}, nil},
 	}
 	for _, test := range tests {
 		runWithManager(t, func(f *fixture) {
@@ -193,7 +193,7 @@ func TestDepartedWaiterHasOneRemovalInFlightPerNode(t *testing.T) {
 		f.Retain()
 		offer := func(i int, key, waiter string, wantRequests int) {
 			f.t.Helper()
-			f.nodes[i].publish(node.Message{Kind: node.Free, Key: key, Value: "v", Next: waiter})
+			f.nodes[i].publish(protocol.Message{Kind: protocol.MessageFree, Key: key, Value: "v", Next: waiter})
 			if got := len(f.nodes[i].received()); got != wantRequests {
 				f.t.Errorf("after an offer of %s to %s, node %d has had %d requests, want %d", key, waiter, i, got, wantRequests)
 			}

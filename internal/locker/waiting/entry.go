@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 )
 
 // queueEntry represents one waiting call in the queue of one lock or semaphore.
@@ -90,8 +89,8 @@ func (e *queueEntry) hasExpiredEarly(now time.Time) bool {
 }
 
 // asNodeEntry returns the entry in the form in which the nodes store and sort it.
-func (e *queueEntry) asNodeEntry() node.QueueEntry {
-	return node.QueueEntry{Waiter: e.waiterID, Ticket: e.call.ticket}
+func (e *queueEntry) asNodeEntry() protocol.QueueEntry {
+	return protocol.QueueEntry{Waiter: e.waiterID, Ticket: e.call.ticket}
 }
 
 func (e *queueEntry) arrivedBefore(other *queueEntry) bool { return e.compareArrival(other) < 0 }

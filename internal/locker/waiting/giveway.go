@@ -6,7 +6,6 @@ import (
 
 	"github.com/quorumlock/redlock/internal/locker/waiting/nodeview"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 )
 
 // When its reservation ends, a set gives way: it leaves the queues in which it blocks others (R14). So do all other
@@ -21,16 +20,16 @@ import (
 
 // declareIdle makes the sets of all Lockers give way at the agent's topic, unless they can be served. The kind is Idle
 // or LongIdle.
-func (a *agent) declareIdle(kind node.MessageKind) {
+func (a *agent) declareIdle(kind protocol.MessageKind) {
 	a.makeBlockedSetsGiveWay(kind, len(a.viewsByNode.FreeSlots()))
-	if a.nextAnnouncement != node.LongIdle {
+	if a.nextAnnouncement != protocol.MessageLongIdle {
 		a.nextAnnouncement = kind
 	}
 	a.pollNow()
 }
 
 // handleIdleMessage handles the message of node i that another Locker has declared the topic idle.
-func (a *agent) handleIdleMessage(i int, msg node.Message) {
+func (a *agent) handleIdleMessage(i int, msg protocol.Message) {
 	// A message that is older than the node's last reply could end a later reservation.
 	if msg.At >= a.viewsByNode[i].Clock.NodeMicros {
 		a.makeBlockedSetsGiveWay(msg.Kind, msg.FreeSlots)
@@ -40,10 +39,10 @@ func (a *agent) handleIdleMessage(i int, msg node.Message) {
 // makeBlockedSetsGiveWay takes each set out of the local queue that cannot use the given number of free slots, or that
 // waits for another name. A Fair set goes only with another Fair set. If it never went, two of them could
 // reserve in turns forever.
-func (a *agent) makeBlockedSetsGiveWay(kind node.MessageKind, freeSlots int) {
+func (a *agent) makeBlockedSetsGiveWay(kind protocol.MessageKind, freeSlots int) {
 	for entry := range a.nonReaderQueue.all {
 		c := entry.call
-		if c.Kind != Set || c.Fair && kind != node.LongIdle {
+		if c.Kind != Set || c.Fair && kind != protocol.MessageLongIdle {
 			continue
 		}
 		if freeSlots < c.Size || entry.waitsForAnotherName() {
@@ -216,10 +215,10 @@ func (e *queueEntry) wasPolledAsWatcher() bool {
 
 // markWatcherAsStored returns the entry by which a poll asks the nodes to tell the agent of releases. The earliest
 // watcher stands for all. The result ok is false if the agent has no watcher, or stores no entries.
-func (a *agent) markWatcherAsStored() (nodeEntry node.QueueEntry, ok bool) {
+func (a *agent) markWatcherAsStored() (nodeEntry protocol.QueueEntry, ok bool) {
 	index := slices.IndexFunc(a.givenWayEntries, func(e *queueEntry) bool { return e.call.state == callWatching })
 	if index < 0 || a.state == agentLostQuorum {
-		return node.QueueEntry{}, false
+		return protocol.QueueEntry{}, false
 	}
 	entry := a.givenWayEntries[index]
 	entry.storedOnNodes = true

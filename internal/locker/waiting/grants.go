@@ -9,7 +9,6 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/waiting/nodeview"
 	"github.com/quorumlock/redlock/internal/locker/waiting/timerheap"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 )
 
 // Grant is a key that a majority of the nodes has handed off to this Locker.
@@ -89,8 +88,8 @@ func (g *trackedGrant) wasReturned() bool { return !g.returnedAt.IsZero() }
 // handleGrantMessage handles the message that node i has handed a key to the addressee. The result is false if
 // that key was already used or released, or belongs to another lock or semaphore. The value then either belongs to
 // a held lock or must be released on that node.
-func (a *agent) handleGrantMessage(i int, addressee *queueEntry, msg node.Message) bool {
-	grant := a.findOrCreatePendingGrant(addressee, node.Entry{Key: msg.Key, Value: msg.Value})
+func (a *agent) handleGrantMessage(i int, addressee *queueEntry, msg protocol.Message) bool {
+	grant := a.findOrCreatePendingGrant(addressee, protocol.Entry{Key: msg.Key, Value: msg.Value})
 	if grant == nil {
 		if known := addressee.grantsByValue[msg.Value]; known == nil || known.wasReturned() {
 			a.machine.pollAfterStrayGrant(msg.Key)
@@ -143,7 +142,7 @@ func (m *Machine) pollAfterStrayGrant(key string) {
 
 // handleSuccessorMessage records which waiter is next on node i for a key that is being handed to this entry. The
 // result is false if no handoff with the message's value is in progress.
-func (e *queueEntry) handleSuccessorMessage(i int, msg node.Message) bool {
+func (e *queueEntry) handleSuccessorMessage(i int, msg protocol.Message) bool {
 	grant := e.grantsByValue[msg.Value]
 	if grant == nil || grant.settled {
 		return false
@@ -162,7 +161,7 @@ func (e *queueEntry) recordForceUnlock(value string) {
 // findOrCreatePendingGrant returns the record of a handed-off key and value, and creates the record on first use. The
 // result is nil if the key was already used or released, or is not the expected key. A wrong key can come from
 // older clients, which use one queue for the names "x" and "{x}" and may hand off either.
-func (a *agent) findOrCreatePendingGrant(addressee *queueEntry, handed node.Entry) *trackedGrant {
+func (a *agent) findOrCreatePendingGrant(addressee *queueEntry, handed protocol.Entry) *trackedGrant {
 	if grant := addressee.grantsByValue[handed.Value]; grant != nil {
 		if grant.settled || grant.Key != handed.Key {
 			return nil

@@ -6,7 +6,6 @@ import (
 
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 )
 
 // Older clients have one queue for "x" and "{x}", and may hand either key to a waiter.
@@ -17,7 +16,7 @@ func TestGrantOfAnotherKeyServesNobody(t *testing.T) {
 	}
 	m := w.locker("b").machine
 	for i := range nodes {
-		if m.HandleMessage(w.now, i, node.Message{Kind: node.Granted, Key: "{x}", Value: w.caller("b").Values[0]}) {
+		if m.HandleMessage(w.now, i, protocol.Message{Kind: protocol.MessageGranted, Key: "{x}", Value: w.caller("b").Values[0]}) {
 			t.Errorf("the Machine consumed the message of node %d, so the key would not be released", i+1)
 		}
 	}
@@ -38,7 +37,7 @@ func TestGrantOfAKeyOutsideTheSemaphoreServesNobody(t *testing.T) {
 		keyspace.Slot(other, 1): false,
 	} {
 		w := mustSimulate(t, "a1-2 holds p/2, b waits p/2, 10ms")
-		msg := node.Message{Kind: node.Granted, Key: key, Value: protocol.Stem(w.caller("b").Values[0]) + "suffix00"}
+		msg := protocol.Message{Kind: protocol.MessageGranted, Key: key, Value: protocol.Stem(w.caller("b").Values[0]) + "suffix00"}
 		if got := w.locker("b").machine.HandleMessage(w.now, 0, msg); got != want {
 			t.Errorf("the grant of %s was consumed: %v", key, got)
 		}
@@ -52,19 +51,19 @@ func TestOnlyMessagesOfDifferentNodesAboutOneKeyMakeAMajority(t *testing.T) {
 	for _, step := range []struct {
 		name     string
 		node     int
-		kind     node.MessageKind
+		kind     protocol.MessageKind
 		key      string
 		wantUsed bool
 	}{
-		{"a waiter notification before any handoff", 0, node.Waits, "x", false},
-		{"the first handoff", 0, node.Granted, "x", true},
-		{"a duplicate of the handoff", 0, node.Granted, "x", true},
-		{"a waiter notification after the handoff", 0, node.Waits, "x", true},
-		{"the same value in another key", 1, node.Granted, "{x}", false},
-		{"a message for holders", 1, node.Forced, "x", false},
-		{"a message for sets", 1, node.Idle, "x", true},
+		{"a waiter notification before any handoff", 0, protocol.MessageWaits, "x", false},
+		{"the first handoff", 0, protocol.MessageGranted, "x", true},
+		{"a duplicate of the handoff", 0, protocol.MessageGranted, "x", true},
+		{"a waiter notification after the handoff", 0, protocol.MessageWaits, "x", true},
+		{"the same value in another key", 1, protocol.MessageGranted, "{x}", false},
+		{"a message for holders", 1, protocol.MessageForced, "x", false},
+		{"a message for sets", 1, protocol.MessageIdle, "x", true},
 	} {
-		used := m.HandleMessage(w.now, step.node, node.Message{Kind: step.kind, Key: step.key, Value: value})
+		used := m.HandleMessage(w.now, step.node, protocol.Message{Kind: step.kind, Key: step.key, Value: value})
 		if wakeups := m.TakeEffects().Wakeups; used != step.wantUsed || len(wakeups) > 0 {
 			t.Errorf("%s: used: %v, wakeups: %+v", step.name, used, wakeups)
 		}
@@ -78,10 +77,10 @@ func TestForceUnlockOfAPendingGrantRequiresARewrite(t *testing.T) {
 		w := mustSimulate(t, "a holds x, b waits x, 10ms")
 		m := w.locker("b").machine
 		value := protocol.Stem(w.caller("b").Values[0]) + "suffix00"
-		granted := node.Message{Kind: node.Granted, Key: "x", Value: value, At: w.peek(0, Topic{Key: "x"}).Now}
+		granted := protocol.Message{Kind: protocol.MessageGranted, Key: "x", Value: value, At: w.peek(0, Topic{Key: "x"}).Now}
 		m.HandleMessage(w.now, 0, granted)
 		if isForced {
-			m.HandleMessage(w.now, 0, node.Message{Kind: node.Forced, Key: "x", Value: value})
+			m.HandleMessage(w.now, 0, protocol.Message{Kind: protocol.MessageForced, Key: "x", Value: value})
 		}
 		m.HandleMessage(w.now, 1, granted)
 		wakeups := m.TakeEffects().Wakeups
@@ -102,7 +101,7 @@ func TestMessageThatIsTooOldToVoteHasNoToken(t *testing.T) {
 		m := w.locker("b").machine
 		value := protocol.Stem(w.caller("b").Values[0]) + "suffix00"
 		for i := range nodes {
-			granted := node.Message{Kind: node.Granted, Key: "x", Value: value, Token: 7, At: w.peek(i, Topic{Key: "x"}).Now}
+			granted := protocol.Message{Kind: protocol.MessageGranted, Key: "x", Value: value, Token: 7, At: w.peek(i, Topic{Key: "x"}).Now}
 			if i == 0 {
 				granted.Rival = 1
 			}

@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 )
 
 // The message about a handoff can be lost, and only a poll then shows the key (R13). The agent recognises such a key by
@@ -18,7 +17,7 @@ func (a *agent) recordGrantsFoundByPoll(poll *Poll, i int) {
 	found := reply.Handed
 	if a.topic.isLock() && len(found) == 0 {
 		// A node lists a lock only if the poll names its entry, which an earlier poll may have removed.
-		found = []node.Entry{{Key: a.topic.Key, Value: reply.Holder}}
+		found = []protocol.Entry{{Key: a.topic.Key, Value: reply.Holder}}
 	}
 	for _, handed := range found {
 		addressee := a.machine.entriesByValuePrefix[protocol.Stem(handed.Value)]

@@ -8,7 +8,6 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/waiting/nodeclock"
 	"github.com/quorumlock/redlock/internal/locker/waiting/timerheap"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -201,30 +200,30 @@ func (m *Machine) Depart(now time.Time, c *Call) {
 
 // HandleMessage handles a message from node i, and reports whether the Machine used it. An unused message may be
 // about a held lock. If it is not, the caller must clean up, for example by releasing a key that was handed off.
-func (m *Machine) HandleMessage(now time.Time, i int, msg node.Message) bool {
+func (m *Machine) HandleMessage(now time.Time, i int, msg protocol.Message) bool {
 	m.now = now
 	entry := m.entriesByValuePrefix[protocol.Stem(msg.Value)]
 	if entry == nil {
-		if msg.Kind == node.Granted {
+		if msg.Kind == protocol.MessageGranted {
 			m.pollAfterStrayGrant(msg.Key)
 		}
 		return false
 	}
 	switch msg.Kind {
-	case node.Free:
+	case protocol.MessageFree:
 		entry.agent.handleFreeSlotMessage(i, entry, msg)
 		return true
-	case node.Granted:
+	case protocol.MessageGranted:
 		return entry.agent.handleGrantMessage(i, entry, msg)
-	case node.Idle, node.LongIdle:
+	case protocol.MessageIdle, protocol.MessageLongIdle:
 		entry.agent.handleIdleMessage(i, msg)
 		return true
 	case protocol.MessageOverload:
 		entry.agent.handleOverloadMessage(msg)
 		return true
-	case node.Waits:
+	case protocol.MessageWaits:
 		return entry.handleSuccessorMessage(i, msg)
-	case node.Forced:
+	case protocol.MessageForced:
 		entry.recordForceUnlock(msg.Value) // The message stays unused, because it may be about a held lock.
 	}
 	return false

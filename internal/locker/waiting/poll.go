@@ -8,7 +8,6 @@ import (
 
 	"github.com/quorumlock/redlock/internal/locker/waiting/timerheap"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 )
 
 // pollSchedule plans and tracks the polls for one lock or semaphore. A poll is decided once a majority has replied
@@ -29,7 +28,7 @@ type pollSchedule struct {
 	// nextPollWakesOtherLockers is true if the next poll must make the nodes offer free slots to other Lockers.
 	nextPollWakesOtherLockers bool
 	// nextAnnouncement is the message by which the next poll tells the sets of other Lockers to give way, or "".
-	nextAnnouncement node.MessageKind
+	nextAnnouncement protocol.MessageKind
 	// freeSlotPageStart is the slot at which the nodes start to list free slots in the next poll.
 	freeSlotPageStart int
 	// extraEntriesToStore is how many entries the next poll stores on the nodes beyond the usual limit. Each free
@@ -71,7 +70,7 @@ const (
 // the Machine sends the Request, and passes each node's reply to HandlePollReply.
 type Poll struct {
 	// Request is the request to send to every node.
-	Request node.Request
+	Request protocol.Request
 
 	agent *agent
 	// number is the poll's sequence number within its agent, starting at 1.
@@ -85,7 +84,7 @@ type Poll struct {
 	// newEntries lists the entries for which this is the first poll since they joined a local queue.
 	newEntries []*queueEntry
 	// replies holds the replies that have arrived, indexed by node.
-	replies []node.Reply
+	replies []protocol.Reply
 }
 
 // pollNow requests a poll at once, or as soon as the current poll is decided.
@@ -160,7 +159,7 @@ func (m *Machine) StartPoll(now time.Time, topic Topic) *Poll {
 		startedAt:      now,
 		nextPollWithin: m.cfg.Heartbeat,
 		newEntries:     a.unpolledEntries,
-		replies:        make([]node.Reply, m.cfg.Nodes),
+		replies:        make([]protocol.Reply, m.cfg.Nodes),
 	}
 	if cancelledAt := a.nextExpectedCancellation(); !cancelledAt.IsZero() {
 		// The entry of a call that waits for longer than expected expires, and must then be stored again.
@@ -192,7 +191,7 @@ func (m *Machine) StartPoll(now time.Time, topic Topic) *Poll {
 // It returns the removals of the entries that the nodes are about to drop anyway. They are not added to
 // waiterIDsToRemove, because a poll with such removals wakes other Lockers. Under overload nearly every poll has some,
 // and those wake-ups would collapse the queue.
-func (a *agent) scheduleRemovalOfExpiredEntries() (lapsing []node.QueueEntry) {
+func (a *agent) scheduleRemovalOfExpiredEntries() (lapsing []protocol.QueueEntry) {
 	for _, queue := range a.localQueues() {
 		for entry := range queue.all {
 			if a.entryLifetime(entry) > 0 {
@@ -201,7 +200,7 @@ func (a *agent) scheduleRemovalOfExpiredEntries() (lapsing []node.QueueEntry) {
 			switch {
 			case !entry.storedOnNodes:
 			case entry.hasExpiredEarly(a.now()):
-				lapsing = append(lapsing, node.QueueEntry{Waiter: entry.waiterID})
+				lapsing = append(lapsing, protocol.QueueEntry{Waiter: entry.waiterID})
 			default:
 				entry.expiresEarlyAt = a.now()
 				a.scheduleRemovalFromNodes(entry)
@@ -213,13 +212,13 @@ func (a *agent) scheduleRemovalOfExpiredEntries() (lapsing []node.QueueEntry) {
 
 // entriesToSend returns the entries that a poll removes from the nodes, followed by the entries that
 // the poll stores or refreshes. The latter are marked as stored.
-func (a *agent) entriesToSend(poll *Poll) (entries []node.QueueEntry) {
+func (a *agent) entriesToSend(poll *Poll) (entries []protocol.QueueEntry) {
 	watcher, hasWatcher := a.markWatcherAsStored()
 	beingRemoved := make(map[string]bool)
 	for _, waiterID := range a.waiterIDsToRemove {
 		beingRemoved[waiterID] = true
 		if waiterID != watcher.Waiter {
-			entries = append(entries, node.QueueEntry{Waiter: waiterID})
+			entries = append(entries, protocol.QueueEntry{Waiter: waiterID})
 		}
 	}
 	a.lastPollStoredAnyEntry = false

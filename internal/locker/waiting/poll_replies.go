@@ -6,7 +6,6 @@ import (
 
 	"github.com/quorumlock/redlock/internal/locker/waiting/nodeview"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -16,7 +15,7 @@ const recoveryPollInterval = 100 * time.Millisecond
 
 // HandlePollReply handles the reply of node i to a poll. The owner must call HandlePollReply exactly once
 // for each node and poll, even if the request failed.
-func (m *Machine) HandlePollReply(now time.Time, poll *Poll, i int, reply node.Reply) {
+func (m *Machine) HandlePollReply(now time.Time, poll *Poll, i int, reply protocol.Reply) {
 	m.now = now
 	a := poll.agent
 	a.outstandingReplies--
@@ -55,7 +54,7 @@ func (m *Machine) HandlePollReply(now time.Time, poll *Poll, i int, reply node.R
 
 // pollWhenNodeRecovers schedules a poll for the time when a node that is in quarantine or catching up may vote
 // again. A majority may need that node, and no message announces its return.
-func (a *agent) pollWhenNodeRecovers(reply node.Reply) {
+func (a *agent) pollWhenNodeRecovers(reply protocol.Reply) {
 	if reply.Behind {
 		a.retryPollWithin(recoveryPollInterval)
 	} else if isFailure(reply) && reply.Left > 0 {
@@ -63,12 +62,12 @@ func (a *agent) pollWhenNodeRecovers(reply node.Reply) {
 	}
 }
 
-func isSuccess(reply node.Reply) bool          { return reply.Vote == quorum.Granted }
-func isFailure(reply node.Reply) bool          { return reply.Vote == quorum.Unknown }
-func isPermanentFailure(reply node.Reply) bool { return reply.Permanent }
+func isSuccess(reply protocol.Reply) bool          { return reply.Vote == quorum.Granted }
+func isFailure(reply protocol.Reply) bool          { return reply.Vote == quorum.Unknown }
+func isPermanentFailure(reply protocol.Reply) bool { return reply.Permanent }
 
 // countReplies returns the number of the poll's replies that satisfy the predicate.
-func (poll *Poll) countReplies(predicate func(node.Reply) bool) (n int) {
+func (poll *Poll) countReplies(predicate func(protocol.Reply) bool) (n int) {
 	for _, reply := range poll.replies {
 		if predicate(reply) {
 			n++

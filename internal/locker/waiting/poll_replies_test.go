@@ -8,17 +8,17 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/test/scenario"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
 
 // These tests give a Machine replies that the nodes of the world never give, or never in this order.
 
 var (
-	heldReply = node.Reply{Vote: quorum.Granted, Left: -1}
-	freeReply = node.Reply{Vote: quorum.Granted, Free: []int{0}}
+	heldReply = protocol.Reply{Vote: quorum.Granted, Left: -1}
+	freeReply = protocol.Reply{Vote: quorum.Granted, Free: []int{0}}
 )
 
 // loneWaiter is a Machine with one call, which is queued for the held lock x. The test supplies the nodes' replies.
@@ -35,7 +35,7 @@ func newLoneWaiter(t *testing.T) *loneWaiter {
 }
 
 // nextPoll starts the next poll when it is due, and gives it the replies of the first nodes.
-func (l *loneWaiter) nextPoll(replies ...node.Reply) *Poll {
+func (l *loneWaiter) nextPoll(replies ...protocol.Reply) *Poll {
 	if len(l.TakeEffects().Polls) == 0 {
 		l.now = l.NextTick()
 		l.Tick(l.now)
@@ -48,7 +48,7 @@ func (l *loneWaiter) nextPoll(replies ...node.Reply) *Poll {
 	return poll
 }
 
-func (l *loneWaiter) reply(poll *Poll, i int, reply node.Reply) {
+func (l *loneWaiter) reply(poll *Poll, i int, reply protocol.Reply) {
 	reply.Now = uint64(l.now.UnixMicro())
 	l.HandlePollReply(l.now, poll, i, reply)
 }
@@ -61,10 +61,10 @@ func (l *loneWaiter) hasTurn() bool {
 // node 0 survives its failure in the second poll. A withdrawn request is one that a slow node skipped because the other
 // nodes had already answered.
 func TestFailedPollDiscardsNodeViewUnlessWithdrawn(t *testing.T) {
-	for err, wantTurn := range map[error]bool{errors.New("no answer"): false, node.ErrWithdrawn: true} {
+	for err, wantTurn := range map[error]bool{errors.New("no answer"): false, nodeerror.ErrWithdrawn: true} {
 		l := newLoneWaiter(t)
 		l.nextPoll(freeReply, heldReply, heldReply)
-		l.nextPoll(node.Reply{Vote: quorum.Unknown, Err: err}, freeReply, heldReply)
+		l.nextPoll(protocol.Reply{Vote: quorum.Unknown, Err: err}, freeReply, heldReply)
 		if got := l.hasTurn(); got != wantTurn {
 			t.Errorf("after %q, the call has its turn: %v", err, got)
 		}
@@ -73,7 +73,7 @@ func TestFailedPollDiscardsNodeViewUnlessWithdrawn(t *testing.T) {
 
 func TestRefusedPollCountsAsFailed(t *testing.T) {
 	l := newLoneWaiter(t)
-	l.nextPoll(heldReply, node.Reply{Vote: quorum.Refused}, node.Reply{Vote: quorum.Refused})
+	l.nextPoll(heldReply, protocol.Reply{Vote: quorum.Refused}, protocol.Reply{Vote: quorum.Refused})
 	if obstacle, _ := l.call.Obstacle(); obstacle != NoQuorum {
 		t.Errorf("the obstacle is %d", obstacle)
 	}
@@ -103,8 +103,8 @@ func TestLateReplyDoesNotDecideTheNextPoll(t *testing.T) {
 
 func TestNextPollComesWhenAMajorityMayBeFree(t *testing.T) {
 	const ms = time.Millisecond
-	heldFor := func(left time.Duration) node.Reply { return node.Reply{Vote: quorum.Granted, Left: left} }
-	for want, replies := range map[time.Duration][]node.Reply{
+	heldFor := func(left time.Duration) protocol.Reply { return protocol.Reply{Vote: quorum.Granted, Left: left} }
+	for want, replies := range map[time.Duration][]protocol.Reply{
 		heartbeat: {heldReply, heldReply, heldFor(5 * ms)},
 		ms:        {heldFor(0), heldFor(0), heldReply},
 		301 * ms:  {freeReply, heldFor(300 * ms), heldFor(500 * ms)},
@@ -120,9 +120,9 @@ func TestNextPollComesWhenAMajorityMayBeFree(t *testing.T) {
 // An entry gets a new value after a handoff by an older client. A node may have missed the removal of the old one.
 func TestEntryWithAnEarlierValueOfACallIsRemoved(t *testing.T) {
 	l := newLoneWaiter(t)
-	stale := node.QueueEntry{Waiter: protocol.WaiterName(protocol.Stem(l.call.Values[0])+"previous", ttl)}
+	stale := protocol.QueueEntry{Waiter: protocol.WaiterName(protocol.Stem(l.call.Values[0])+"previous", ttl)}
 	listing := heldReply
-	listing.QueueEntries = []node.QueueEntry{stale}
+	listing.QueueEntries = []protocol.QueueEntry{stale}
 	l.nextPoll(listing, heldReply, heldReply)
 	if entries := l.nextPoll().Request.QueueEntries; !slices.Contains(entries, stale) {
 		t.Errorf("the next poll has the entries %+v", entries)
@@ -132,7 +132,7 @@ func TestEntryWithAnEarlierValueOfACallIsRemoved(t *testing.T) {
 func TestPollThatFindsAKeyForAForgottenCallServesNobody(t *testing.T) {
 	l := newLoneWaiter(t)
 	found := heldReply
-	found.Handed = []node.Entry{{Key: "x", Value: lockerID("b") + "of a call that has long gone"}}
+	found.Handed = []protocol.Entry{{Key: "x", Value: lockerID("b") + "of a call that has long gone"}}
 	l.nextPoll(found, found, found)
 	if got := l.NextTick().Sub(l.now); got != heartbeat {
 		t.Errorf("the Machine wants to act after %v", got)
@@ -142,7 +142,7 @@ func TestPollThatFindsAKeyForAForgottenCallServesNobody(t *testing.T) {
 func TestOfferOfAnUnknownKeyMakesTheNodesOfferAgain(t *testing.T) {
 	l := newLoneWaiter(t)
 	offeredAt := l.now
-	l.HandleMessage(l.now, 0, node.Message{Kind: node.Free, Key: "{x}", Value: l.call.Values[0], At: uint64(l.now.UnixMicro())})
+	l.HandleMessage(l.now, 0, protocol.Message{Kind: protocol.MessageFree, Key: "{x}", Value: l.call.Values[0], At: uint64(l.now.UnixMicro())})
 	if poll := l.nextPoll(); !poll.Request.Wake || !l.now.Equal(offeredAt) {
 		t.Errorf("the next poll comes after %v, and wakes others: %v", l.now.Sub(offeredAt), poll.Request.Wake)
 	}

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/locker/waiting/nodeview"
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/protocol"
 )
 
 // This file bounds reservations: the periods in which a waiting set withholds free locks or permits from later waiters
@@ -100,9 +100,9 @@ func (m *Machine) endReservation(c *Call) {
 	if len(blocking) == 0 {
 		return
 	}
-	announcement := node.Idle
+	announcement := protocol.MessageIdle
 	if c.Fair {
-		announcement = node.LongIdle
+		announcement = protocol.MessageLongIdle
 	}
 	m.growReservation(c)
 	m.giveWay(c, blocking...)

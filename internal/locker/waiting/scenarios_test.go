@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/test/scenario"
-	"github.com/quorumlock/redlock/node"
 )
 
 // TestScenarios runs the scenarios in testdata. The README there lists their verbs.
@@ -85,7 +85,7 @@ func (w *world) assertFirstInQueues(s *scenario.Step) {
 
 // firstInQueue returns the name of the first waiter for a topic on node i, or "nobody".
 func (w *world) firstInQueue(i int, topic Topic) string {
-	first := append(w.peek(i, topic).QueueEntries, node.QueueEntry{})[0]
+	first := append(w.peek(i, topic).QueueEntries, protocol.QueueEntry{})[0]
 	return w.nameOfWaiter(first.Waiter)
 }
 

@@ -3,7 +3,7 @@ package waiting
 import (
 	"time"
 
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/protocol"
 )
 
 // stalledWaiter is another Locker's waiter that is first for a free slot but does not acquire the
@@ -30,7 +30,7 @@ func (w stalledWaiter) stallTime(now time.Time) time.Duration {
 
 // trackStalledWaiter records which waiter of another Locker is first for a free slot, and for how long.
 func (a *agent) trackStalledWaiter(anySlotFree bool) {
-	var first node.QueueEntry
+	var first protocol.QueueEntry
 	if anySlotFree {
 		first = a.viewsByNode.FirstOtherWithFreeSlot()
 	}
@@ -50,7 +50,7 @@ func (a *agent) trackStalledWaiter(anySlotFree bool) {
 
 // hasNonReaderAheadOf reports whether a local call other than a reader is known to come before another Locker's
 // entry. A local entry that no poll has covered has no ticket to compare yet.
-func (a *agent) hasNonReaderAheadOf(other node.QueueEntry) bool {
+func (a *agent) hasNonReaderAheadOf(other protocol.QueueEntry) bool {
 	local := a.nonReaderQueue.first()
 	return local != nil && local.coveredBySuccessfulPoll && local.asNodeEntry().Before(other)
 }

@@ -6,7 +6,6 @@ import (
 
 	"github.com/quorumlock/redlock/internal/locker/waiting/nodeview"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 )
 
 // listedWaiters is how many waiters of other Lockers a poll lists at a semaphore with no free slot; see poll.lua.
@@ -64,7 +63,7 @@ func (a *agent) handoffsMayOverlap() bool {
 // Always picking the very first would be wrong. All agents act on views that are a few round trips old, so they would
 // all send their permits to the same Locker, which would soon have to pass them on. Instead one of the waiters that
 // are about to be served is drawn at random. So each Locker gets the share that it would get in exact order.
-func (a *agent) designateSuccessor(waiters []node.QueueEntry) string {
+func (a *agent) designateSuccessor(waiters []protocol.QueueEntry) string {
 	if len(waiters) == 0 || !acceptsPermitByHandoff(waiters[0]) {
 		return ""
 	}
@@ -72,7 +71,7 @@ func (a *agent) designateSuccessor(waiters []node.QueueEntry) string {
 	drawn := candidates[a.machine.random.IntN(len(candidates))]
 	// A Locker serves its own calls in order, so only its first can be the successor.
 	lockerID := protocol.LockerIDOf(drawn.Value())
-	isOfDrawnLocker := func(waiter node.QueueEntry) bool { return protocol.LockerIDOf(waiter.Value()) == lockerID }
+	isOfDrawnLocker := func(waiter protocol.QueueEntry) bool { return protocol.LockerIDOf(waiter.Value()) == lockerID }
 	chosen := candidates[slices.IndexFunc(candidates, isOfDrawnLocker)]
 	if !acceptsPermitByHandoff(chosen) {
 		chosen = candidates[0]
@@ -83,7 +82,7 @@ func (a *agent) designateSuccessor(waiters []node.QueueEntry) string {
 
 // aboutToBeServed returns those of the waiters that a busy semaphore serves before the agents have new views. They have
 // arrived so soon after the first that each may take a permit ahead of it; see wouldOvertakeOtherLockersWaiter.
-func (a *agent) aboutToBeServed(waiters []node.QueueEntry) []node.QueueEntry {
+func (a *agent) aboutToBeServed(waiters []protocol.QueueEntry) []protocol.QueueEntry {
 	span := min(10*a.roundTrip, maxOvertakingTime+4*a.roundTrip)
 	lastTicket := waiters[0].Ticket + uint64(span.Microseconds())
 	// Further back only the local waiters are known, and those would get too large a share.
@@ -96,12 +95,12 @@ func (a *agent) aboutToBeServed(waiters []node.QueueEntry) []node.QueueEntry {
 
 // acceptsPermitByHandoff reports whether the nodes hand a permit off to the waiter with this entry. Sets and Fair
 // calls acquire their permits themselves.
-func acceptsPermitByHandoff(entry node.QueueEntry) bool {
+func acceptsPermitByHandoff(entry protocol.QueueEntry) bool {
 	return !belongsToSet(entry) && !protocol.HasFairMark(entry.Value())
 }
 
 // belongsToSet reports whether an entry in a node's queue is that of a set.
-func belongsToSet(entry node.QueueEntry) bool { return protocol.SetSize(entry.Value()) > 0 }
+func belongsToSet(entry protocol.QueueEntry) bool { return protocol.SetSize(entry.Value()) > 0 }
 
 // wasRecentlyChosenAsSuccessor reports whether this Locker chose the waiter to receive a permit so recently that the
 // handoff may still be in progress.
@@ -115,8 +114,8 @@ func (a *agent) wasRecentlyChosenAsSuccessor(waiterID string) bool {
 //
 // If that leaves none of a full list, it skips none. Further waiters stand behind the list, most likely of the same
 // Lockers. Without a successor the nodes would disagree, and the permit would be idle for many round trips.
-func (a *agent) otherLockersWaiters(view *nodeview.View, slot int) []node.QueueEntry {
-	waiters := make([]node.QueueEntry, 0, len(view.OtherEntries))
+func (a *agent) otherLockersWaiters(view *nodeview.View, slot int) []protocol.QueueEntry {
+	waiters := make([]protocol.QueueEntry, 0, len(view.OtherEntries))
 	for _, other := range view.OtherEntries {
 		if !a.wasRecentlyChosenAsSuccessor(other.Waiter) {
 			waiters = append(waiters, other)
@@ -125,7 +124,7 @@ func (a *agent) otherLockersWaiters(view *nodeview.View, slot int) []node.QueueE
 	if len(waiters) == 0 && len(view.OtherEntries) >= listedWaiters {
 		waiters = append(waiters, view.OtherEntries...)
 	}
-	cannotUseSlot := func(waiter node.QueueEntry) bool {
+	cannotUseSlot := func(waiter protocol.QueueEntry) bool {
 		slotCount := protocol.SlotCount(waiter.Value())
 		return slotCount != 0 && slot >= slotCount
 	}
@@ -134,7 +133,7 @@ func (a *agent) otherLockersWaiters(view *nodeview.View, slot int) []node.QueueE
 
 // insertLocalWaiters inserts the local entries that can receive a permit among the first listedWaiters, as if they had
 // arrived earlier by headStart.
-func (a *agent) insertLocalWaiters(waiters []node.QueueEntry, headStart time.Duration) []node.QueueEntry {
+func (a *agent) insertLocalWaiters(waiters []protocol.QueueEntry, headStart time.Duration) []protocol.QueueEntry {
 	position := 0
 	for entry := range a.storableEntries(&a.nonReaderQueue, listedWaiters) {
 		if !entry.coveredBySuccessfulPoll || !a.lastPollStoredAnyEntry {

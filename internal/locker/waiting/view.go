@@ -5,19 +5,19 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/locker/waiting/nodeview"
+	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 )
 
 // updateView stores what node i replied to a poll, unless the node's reply to a later poll is already stored.
-func (a *agent) updateView(poll *Poll, i int, reply node.Reply) {
+func (a *agent) updateView(poll *Poll, i int, reply protocol.Reply) {
 	view := &a.viewsByNode[i]
 	if poll.number < view.PollNumber {
 		return
 	}
 	if !isSuccess(reply) {
 		// A request that was withdrawn before it was sent says nothing about the node.
-		if reply.Err != node.ErrWithdrawn {
+		if reply.Err != nodeerror.ErrWithdrawn {
 			*view = nodeview.View{PollNumber: poll.number, Clock: view.Clock}
 		}
 		return
@@ -46,7 +46,7 @@ func (a *agent) updateView(poll *Poll, i int, reply node.Reply) {
 
 // otherLockersEntriesAndRemoveStaleOwn returns the queue entries in a node's reply that are not this agent's own. If
 // the node still lists an own entry that should be gone, the removal of that entry is repeated.
-func (a *agent) otherLockersEntriesAndRemoveStaleOwn(listed []node.QueueEntry) (others []node.QueueEntry) {
+func (a *agent) otherLockersEntriesAndRemoveStaleOwn(listed []protocol.QueueEntry) (others []protocol.QueueEntry) {
 	for _, nodeEntry := range listed {
 		entry := a.machine.entriesByValuePrefix[protocol.Stem(nodeEntry.Value())]
 		switch {
@@ -61,7 +61,7 @@ func (a *agent) otherLockersEntriesAndRemoveStaleOwn(listed []node.QueueEntry) (
 
 // handleFreeSlotMessage handles the message of node i that a key is free, and that the entry is first in line or
 // is that of a watcher.
-func (a *agent) handleFreeSlotMessage(i int, entry *queueEntry, msg node.Message) {
+func (a *agent) handleFreeSlotMessage(i int, entry *queueEntry, msg protocol.Message) {
 	view := &a.viewsByNode[i]
 	slot, slotKnown := a.topic.slotOf(msg.Key)
 	switch {

@@ -10,7 +10,6 @@ import (
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/test/scenario"
-	"github.com/quorumlock/redlock/node"
 )
 
 // runActions runs comma-separated actions for a test that is written in Go, and returns the first violated property.
@@ -158,9 +157,9 @@ func (w *world) actAsExternalClient(name, verb string, s *scenario.Step) {
 	}
 	if verb == "stands" {
 		ticket := uint64(w.now.UnixMicro())
-		req := node.Request{Op: node.Enter, Key: topic.Key, Value: value, TTL: ttl, Token: ticket, Live: lifetime}
+		req := protocol.Request{Op: protocol.OpEnter, Key: topic.Key, Value: value, TTL: ttl, Token: ticket, Live: lifetime}
 		if !topic.isLock() {
-			req.Op = node.Slots
+			req.Op = protocol.OpSlots
 			req.Slots = topic.Slots
 		}
 		for _, i := range indexes {
@@ -271,11 +270,11 @@ func (c *caller) holdImmediately() {
 	if topic.Slots > 0 {
 		key = c.lowestSlots(topic)[0]
 	}
-	e := node.Entry{Key: key, Value: c.newValue()}
+	e := protocol.Entry{Key: key, Value: c.newValue()}
 	for i := range nodes {
-		c.token = w.answer(i, node.Request{Op: node.Acquire, Key: e.Key, Value: e.Value, TTL: time.Hour}).Token
+		c.token = w.answer(i, protocol.Request{Op: protocol.OpAcquire, Key: e.Key, Value: e.Value, TTL: time.Hour}).Token
 	}
-	c.entries = []node.Entry{e}
+	c.entries = []protocol.Entry{e}
 	c.until = w.now.Add(time.Hour)
 	c.locker.observeToken(c.token)
 	c.locker.claims[e.Value] = new([nodes]string)

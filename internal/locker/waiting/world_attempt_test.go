@@ -5,11 +5,11 @@ import (
 
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/locker/waiting/slotlist"
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/protocol"
 )
 
 // round tries to acquire the call's locks, the given slot, or the lowest free slots.
-func (c *caller) round(slot int, standing node.Standing) {
+func (c *caller) round(slot int, standing protocol.Standing) {
 	topic := c.Topics[0]
 	var keys []string
 	switch {
@@ -22,17 +22,17 @@ func (c *caller) round(slot int, standing node.Standing) {
 	default:
 		keys = c.lowestSlots(topic)
 	}
-	var entries []node.Entry
-	var singly []node.Request
+	var entries []protocol.Entry
+	var singly []protocol.Request
 	for _, key := range keys {
-		e := node.Entry{Key: key, Value: c.newValue()}
+		e := protocol.Entry{Key: key, Value: c.newValue()}
 		entries = append(entries, e)
-		singly = append(singly, node.Request{Op: node.Acquire, Key: e.Key, Value: e.Value, Standing: standing})
+		singly = append(singly, protocol.Request{Op: protocol.OpAcquire, Key: e.Key, Value: e.Value, Standing: standing})
 	}
-	if c.Kind != Set || topic.Slots > 0 && standing == node.InTurn && !c.majorityHasAllFree(keys) {
+	if c.Kind != Set || topic.Slots > 0 && standing == protocol.InTurn && !c.majorityHasAllFree(keys) {
 		c.bid(entries, singly...)
 	} else {
-		c.bid(entries, node.Request{Op: node.AcquireAll, All: entries, Standing: standing})
+		c.bid(entries, protocol.Request{Op: protocol.OpAcquireAll, All: entries, Standing: standing})
 	}
 }
 
@@ -68,7 +68,7 @@ func (c *caller) lowestSlots(topic Topic) (keys []string) {
 }
 
 // bid makes a round that is won if a majority grants each of the requests.
-func (c *caller) bid(entries []node.Entry, requests ...node.Request) {
+func (c *caller) bid(entries []protocol.Entry, requests ...protocol.Request) {
 	c.entries = entries
 	for _, e := range entries {
 		c.locker.claims[e.Value] = new([nodes]string)
@@ -97,11 +97,11 @@ func (c *caller) bid(entries []node.Entry, requests ...node.Request) {
 func (c *caller) adopt(g *Grant) {
 	if !g.UsableUnchanged || c.w.now.Sub(g.ValidFrom) > c.TTL/4 {
 		c.replaced = g
-		e := node.Entry{Key: g.Key, Value: c.newValue()}
-		c.bid([]node.Entry{e}, node.Request{Op: node.Resume, Key: e.Key, Value: e.Value, Other: g.Value})
+		e := protocol.Entry{Key: g.Key, Value: c.newValue()}
+		c.bid([]protocol.Entry{e}, protocol.Request{Op: protocol.OpResume, Key: e.Key, Value: e.Value, Other: g.Value})
 		return
 	}
-	c.entries = []node.Entry{{Key: g.Key, Value: g.Value}}
+	c.entries = []protocol.Entry{{Key: g.Key, Value: g.Value}}
 	c.until = g.ValidFrom.Add(c.TTL)
 	c.conclude(tokensOf(g))
 }
@@ -130,7 +130,7 @@ func (c *caller) conclude(tokens []uint64) {
 		c.win()
 		return
 	}
-	fence := node.Request{Op: node.Fence, Key: c.entries[0].Key, Value: c.entries[0].Value, Token: c.token}
+	fence := protocol.Request{Op: protocol.OpFence, Key: c.entries[0].Key, Value: c.entries[0].Value, Token: c.token}
 	c.locker.broadcast(fence, func(fenced []uint64) {
 		c.conclude(slices.Repeat([]uint64{fence.Token}, len(fenced)))
 	})
@@ -181,7 +181,7 @@ func (c *caller) rollBack() {
 // releaseReplaced removes a grant from the nodes on which the round did not replace it.
 func (c *caller) releaseReplaced() {
 	if g := c.replaced; g != nil {
-		c.locker.release(node.Entry{Key: g.Key, Value: g.Value})
+		c.locker.release(protocol.Entry{Key: g.Key, Value: g.Value})
 	}
 	c.replaced = nil
 }

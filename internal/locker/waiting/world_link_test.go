@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -35,16 +35,16 @@ type link struct {
 	// votesFrom is when the node's quarantine ends.
 	votesFrom time.Time
 	// repeats holds the releases that are sent again when the link recovers.
-	repeats []node.Request
+	repeats []protocol.Request
 }
 
 var errTimeout = errors.New("no answer")
 
 // send simulates node.Node.Send: done is called once, and a release is repeated until it arrives.
-func (conn *link) send(req node.Request, done func(node.Reply)) {
+func (conn *link) send(req protocol.Request, done func(protocol.Reply)) {
 	w := conn.w
-	releases := req.Op == node.Release || req.Op == node.Pass
-	timeOut := func() { conn.reply(nodeTimeout, req, node.Reply{Vote: quorum.Unknown, Err: errTimeout}, done) }
+	releases := req.Op == protocol.OpRelease || req.Op == protocol.OpHandoff
+	timeOut := func() { conn.reply(nodeTimeout, req, protocol.Reply{Vote: quorum.Unknown, Err: errTimeout}, done) }
 	e := &event{lane: &conn.requests, link: conn, kind: requestEvent, lose: timeOut}
 	if releases {
 		e.kind = releaseEvent
@@ -56,14 +56,14 @@ func (conn *link) send(req node.Request, done func(node.Reply)) {
 			conn.repeats = append(conn.repeats, req)
 		case conn.partitioned:
 			timeOut()
-		case conn.rejectsPolls && req.Op == node.Poll:
-			conn.reply(conn.latency, req, node.Reply{Vote: quorum.Unknown, Permanent: true}, done)
+		case conn.rejectsPolls && req.Op == protocol.OpPoll:
+			conn.reply(conn.latency, req, protocol.Reply{Vote: quorum.Unknown, Permanent: true}, done)
 		case w.now.Before(conn.votesFrom) && !releases:
-			conn.reply(conn.latency, req, node.Reply{Vote: quorum.Unknown, Left: conn.votesFrom.Sub(w.now)}, done)
+			conn.reply(conn.latency, req, protocol.Reply{Vote: quorum.Unknown, Left: conn.votesFrom.Sub(w.now)}, done)
 		case conn.behind && !releases:
-			conn.reply(conn.latency, req, node.Reply{Vote: quorum.Unknown, Behind: true}, done)
-		case conn.refuses && (req.Op == node.Acquire || req.Op == node.AcquireAll):
-			conn.reply(conn.latency, req, node.Reply{Vote: quorum.Refused}, done)
+			conn.reply(conn.latency, req, protocol.Reply{Vote: quorum.Unknown, Behind: true}, done)
+		case conn.refuses && (req.Op == protocol.OpAcquire || req.Op == protocol.OpAcquireAll):
+			conn.reply(conn.latency, req, protocol.Reply{Vote: quorum.Refused}, done)
 		default:
 			conn.reply(conn.latency, req, w.answer(conn.node, req), done)
 		}
@@ -71,7 +71,7 @@ func (conn *link) send(req node.Request, done func(node.Reply)) {
 	w.schedule(conn.latency, e)
 }
 
-func (conn *link) reply(after time.Duration, req node.Request, reply node.Reply, done func(node.Reply)) {
+func (conn *link) reply(after time.Duration, req protocol.Request, reply protocol.Reply, done func(protocol.Reply)) {
 	if done == nil {
 		return
 	}
@@ -80,14 +80,14 @@ func (conn *link) reply(after time.Duration, req node.Request, reply node.Reply,
 		link: conn,
 		kind: replyEvent,
 		do:   func() { done(reply) },
-		lose: func() { conn.reply(nodeTimeout, req, node.Reply{Vote: quorum.Unknown, Err: errTimeout}, done) },
+		lose: func() { conn.reply(nodeTimeout, req, protocol.Reply{Vote: quorum.Unknown, Err: errTimeout}, done) },
 		describe: func() string {
 			return fmt.Sprintf("reply of node %d to %v of %s", conn.node+1, req.Op, conn.locker.name)
 		},
 	})
 }
 
-func (conn *link) publish(msg node.Message) {
+func (conn *link) publish(msg protocol.Message) {
 	lose := func() { conn.w.checker.recordLostMessage(msg) }
 	if conn.dropsMessages || conn.partitioned {
 		lose()

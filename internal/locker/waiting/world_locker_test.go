@@ -7,7 +7,6 @@ import (
 
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -93,12 +92,12 @@ func (l *locker) applyEffects() {
 
 func (l *locker) giveBack(returned Return) {
 	g := returned.Grant
-	handed := node.Entry{Key: g.Key, Value: g.Value}
+	handed := protocol.Entry{Key: g.Key, Value: g.Value}
 	repeatsRelease := l.w.checker.grantOutcomes[handed] == "given back" && !returned.HandOff
 	if !repeatsRelease {
 		l.w.checker.checkSettledOnce(handed, "given back")
 	}
-	req := node.Request{Op: node.Release, Key: g.Key, Value: g.Value}
+	req := protocol.Request{Op: protocol.OpRelease, Key: g.Key, Value: g.Value}
 	if returned.HandOff {
 		l.observeToken(slices.Max(tokensOf(g)))
 		req = l.handOffTo(returned.Next, returned.Topic, req)
@@ -108,8 +107,8 @@ func (l *locker) giveBack(returned Return) {
 }
 
 // handOffTo turns a release into a handoff.
-func (l *locker) handOffTo(waiter string, topic Topic, release node.Request) node.Request {
-	release.Op = node.Pass
+func (l *locker) handOffTo(waiter string, topic Topic, release protocol.Request) protocol.Request {
+	release.Op = protocol.OpHandoff
 	release.Next = waiter
 	release.Slots = topic.Slots
 	release.Suffix = l.w.unique(protocol.SuffixLength)
@@ -154,7 +153,7 @@ func (l *locker) poll(topic Topic) {
 	w.logPoll(l, poll.Request)
 	l.applyEffects()
 	for i, conn := range l.links {
-		conn.send(poll.Request, func(reply node.Reply) {
+		conn.send(poll.Request, func(reply protocol.Reply) {
 			l.observeToken(reply.Token)
 			if l.machine.agents[topic] != poll.agent {
 				w.fail("%s has dropped an agent that awaits a reply", l.name)
@@ -169,31 +168,31 @@ func (l *locker) observeToken(token uint64) { l.highestToken = max(l.highestToke
 
 // handleMessage passes a message of node i to the Machine or to a claim. If neither has a use for the
 // message, handleMessage undoes what the message announces.
-func (l *locker) handleMessage(i int, msg node.Message) {
+func (l *locker) handleMessage(i int, msg protocol.Message) {
 	l.w.logMessage(l, i, msg)
 	used := l.machine.HandleMessage(l.w.now, i, msg)
 	l.applyEffects()
 	next := l.claims[msg.Value]
 	switch {
 	case used:
-	case msg.Kind == node.Free:
-		req := node.Request{Op: node.Poll, Key: keyspace.Family(msg.Key), Slots: protocol.SlotCount(msg.Value), Wake: true}
-		req.QueueEntries = []node.QueueEntry{{Waiter: msg.Next}}
+	case msg.Kind == protocol.MessageFree:
+		req := protocol.Request{Op: protocol.OpPoll, Key: keyspace.Family(msg.Key), Slots: protocol.SlotCount(msg.Value), Wake: true}
+		req.QueueEntries = []protocol.QueueEntry{{Waiter: msg.Next}}
 		l.links[i].send(req, nil)
 	case next != nil:
 		next[i] = msg.Next
-	case msg.Kind == node.Granted:
+	case msg.Kind == protocol.MessageGranted:
 		l.w.logForNode(alwaysShown, l.name, i, "releases the stray "+shortKey(msg.Key)+" on")
-		l.links[i].send(node.Request{Op: node.Release, Key: msg.Key, Value: msg.Value}, nil)
+		l.links[i].send(protocol.Request{Op: protocol.OpRelease, Key: msg.Key, Value: msg.Value}, nil)
 	}
 }
 
-func (l *locker) release(e node.Entry) {
-	l.sendRelease(node.Request{Op: node.Release, Key: e.Key, Value: e.Value})
+func (l *locker) release(e protocol.Entry) {
+	l.sendRelease(protocol.Request{Op: protocol.OpRelease, Key: e.Key, Value: e.Value})
 }
 
 // sendRelease sends a release or a handoff to all nodes.
-func (l *locker) sendRelease(req node.Request) {
+func (l *locker) sendRelease(req protocol.Request) {
 	delete(l.claims, req.Value)
 	for _, conn := range l.links {
 		conn.send(req, nil)
@@ -201,11 +200,11 @@ func (l *locker) sendRelease(req node.Request) {
 }
 
 // broadcast sends a request to all nodes, and calls decided once with the tokens of the nodes that granted.
-func (l *locker) broadcast(req node.Request, decided func(tokens []uint64)) {
+func (l *locker) broadcast(req protocol.Request, decided func(tokens []uint64)) {
 	var tokens []uint64
 	others := 0
 	for _, conn := range l.links {
-		conn.send(req, func(reply node.Reply) {
+		conn.send(req, func(reply protocol.Reply) {
 			l.observeToken(reply.Token)
 			if len(tokens) == majority || others == majority {
 				return

@@ -10,7 +10,6 @@ import (
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/wire"
 	"github.com/quorumlock/redlock/internal/test/model"
-	"github.com/quorumlock/redlock/node"
 )
 
 const (
@@ -180,17 +179,17 @@ func (w *world) finish() {
 }
 
 // answer lets node i execute a request.
-func (w *world) answer(i int, req node.Request) node.Reply {
+func (w *world) answer(i int, req protocol.Request) protocol.Reply {
 	return wire.ParseReply(&req, wire.Result{Value: w.servers[i].Answer(&rules, &req)}, &rules)
 }
 
 // peek polls a topic on node i, and suppresses the messages that the poll causes.
-func (w *world) peek(i int, topic Topic) node.Reply {
+func (w *world) peek(i int, topic Topic) protocol.Reply {
 	s := w.servers[i]
 	publish := s.Publish
 	defer func() { s.Publish = publish }()
 	s.Publish = func(string, string) bool { return true }
-	return w.answer(i, node.Request{Op: node.Poll, Key: topic.Key, Slots: topic.Slots})
+	return w.answer(i, protocol.Request{Op: protocol.OpPoll, Key: topic.Key, Slots: topic.Slots})
 }
 
 // allFreeSlots returns what all pages of node i would list.

@@ -28,7 +28,7 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/tokens"
 	"github.com/quorumlock/redlock/internal/locker/waiting"
 	"github.com/quorumlock/redlock/internal/locker/waitqueue/polladapter"
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/protocol"
 )
 
 // Dependencies are the parts of a Locker that a Driver uses.
@@ -139,7 +139,7 @@ func (d *Driver) releaseUnread(call *waiting.Call) {
 }
 
 // Obstacle returns why a call has to wait, and the replies to the poll that shows it.
-func (d *Driver) Obstacle(call *waiting.Call) (waiting.Obstacle, []node.Reply) {
+func (d *Driver) Obstacle(call *waiting.Call) (waiting.Obstacle, []protocol.Reply) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return call.Obstacle()
@@ -153,7 +153,7 @@ func (d *Driver) FirstPollInFlight(call *waiting.Call) bool {
 }
 
 // HandleMessage gives the machine a message from node i, and reports whether the machine had a use for it.
-func (d *Driver) HandleMessage(i int, message node.Message) (used bool) {
+func (d *Driver) HandleMessage(i int, message protocol.Message) (used bool) {
 	d.runOnMachineAndApplyEffects(func(now time.Time) { used = d.machine.HandleMessage(now, i, message) })
 	return used
 }

@@ -9,7 +9,6 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/claim"
 	"github.com/quorumlock/redlock/internal/locker/waiting"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -26,7 +25,7 @@ func TestPollWaitsForAdmissionAndCountsUntilItIsDecided(t *testing.T) {
 		f.limiter.SetOverloaded(false)
 		// The second poll, which stores the entry, is admitted without a wait.
 		for range 2 {
-			f.requireRequests(node.Poll)
+			f.requireRequests(protocol.OpPoll)
 			if got := f.freeCapacity(); got != capacity-1 {
 				f.t.Errorf("free capacity during a poll is %d of %d", got, capacity)
 			}
@@ -45,7 +44,7 @@ func TestRemovalOfAnEntryNeedsNoAdmission(t *testing.T) {
 				f.advance(wait)
 				f.requireNoRequests()
 				f.Depart(call)
-				entries := f.requireRequests(node.Poll)[0].QueueEntries
+				entries := f.requireRequests(protocol.OpPoll)[0].QueueEntries
 				if len(entries) != 1 || entries[0].Live != 0 {
 					f.t.Errorf("the poll has the entries %+v", entries)
 				}
@@ -58,13 +57,13 @@ func TestRemovalOfAnEntryNeedsNoAdmission(t *testing.T) {
 func TestEntriesThatHaveLostTheirQuorumAreRemovedWithoutAdmission(t *testing.T) {
 	runWithDriver(t, func(f *fixture) {
 		f.arriveAndWaitUntilQueued(lockTopic, waiting.Single)
-		f.editReplies(func(reply *node.Reply) { reply.Vote = quorum.Unknown })
+		f.editReplies(func(reply *protocol.Reply) { reply.Vote = quorum.Unknown })
 		for len(f.takeRequests()) == 0 {
 			f.advance(ms)
 		}
 		f.limiter.SetOverloaded(true)
 		f.advance(roundTrip)
-		f.requireRequests(node.Poll)
+		f.requireRequests(protocol.OpPoll)
 		f.limiter.SetOverloaded(false)
 	})
 }
@@ -75,18 +74,18 @@ func TestTickThatComesEarlyIsRepeated(t *testing.T) {
 		f.arriveAndWaitUntilQueued(lockTopic, waiting.Single)
 		f.tickTimer.Reset(ms)
 		f.advance(time.Second)
-		f.requireRequests(node.Poll)
+		f.requireRequests(protocol.OpPoll)
 	})
 }
 
 func TestIdleWaiterPollsAtEveryHeartbeatAndKeepsTheSubscriptions(t *testing.T) {
 	runWithDriver(t, func(f *fixture) {
 		f.arriveAndWaitUntilQueued(lockTopic, waiting.Single)
-		f.editReplies(func(reply *node.Reply) { reply.Token = farToken })
+		f.editReplies(func(reply *protocol.Reply) { reply.Token = farToken })
 		f.deps.Subscriptions.Release()
 		for range 5 {
 			f.advance(time.Second)
-			f.requireRequests(node.Poll)
+			f.requireRequests(protocol.OpPoll)
 		}
 		if !f.deps.Subscriptions.Ready() {
 			f.t.Error("the subscriptions have ended while a call waits")
@@ -111,12 +110,12 @@ func TestKeyThatACallHasNotPickedUpIsReleased(t *testing.T) {
 				call, _ := f.arriveAndWaitUntilQueued(lockTopic, waiting.Single)
 				value := f.publishHandoff(call, 0, 1)
 				end(f, call)
-				if got := f.requireRequests(node.Release)[0]; got.Key != "x" || got.Value != value {
+				if got := f.requireRequests(protocol.OpRelease)[0]; got.Key != "x" || got.Value != value {
 					f.t.Errorf("%s=%s is released", got.Key, got.Value)
 				}
 				// A node that hands the key off only now has missed that release.
 				f.publishHandoff(call, 0)
-				f.requireRequests(node.Release)
+				f.requireRequests(protocol.OpRelease)
 			})
 		})
 	}
@@ -130,7 +129,7 @@ func TestCloseRemovesEntriesWithoutTheUsualDelay(t *testing.T) {
 		f.Depart(call)
 		f.requireNoRequests()
 		f.Close()
-		f.requireRequests(node.Poll)
+		f.requireRequests(protocol.OpPoll)
 	})
 }
 
@@ -140,7 +139,7 @@ func TestKeyThatAWaitingCallDeclinesIsHandedOffAfterThePoll(t *testing.T) {
 		// A reader takes no handoff.
 		call, _ := f.arriveAndWaitUntilQueued(lockTopic, waiting.Reader)
 		f.publishHandoff(call, 0, 1)
-		f.requireRequests(node.Poll, node.Pass)
+		f.requireRequests(protocol.OpPoll, protocol.OpHandoff)
 	})
 }
 
@@ -153,7 +152,7 @@ func TestKeyForADepartedCallIsHandedOffWithAHigherTokenBeforeThePoll(t *testing.
 		f.advance(3 * roundTrip)
 		f.takeRequests()
 		value := f.publishHandoff(call, 0, 1)
-		if handoff := f.requireRequests(node.Pass, node.Poll)[0]; handoff.Value != value || handoff.Token <= farToken {
+		if handoff := f.requireRequests(protocol.OpHandoff, protocol.OpPoll)[0]; handoff.Value != value || handoff.Token <= farToken {
 			f.t.Errorf("%s is handed off with the token %d", handoff.Value, handoff.Token)
 		}
 	})
@@ -165,7 +164,7 @@ func TestKeyFromAMinorityIsReleasedAfterThePoll(t *testing.T) {
 		call, _ := f.arriveAndWaitUntilQueued(lockTopic, waiting.Single)
 		value := f.publishHandoff(call, 0)
 		f.advance(nodeTimeout)
-		if release := f.requireRequests(node.Poll, node.Release)[1]; release.Value != value || release.TTL != ttl {
+		if release := f.requireRequests(protocol.OpPoll, protocol.OpRelease)[1]; release.Value != value || release.TTL != ttl {
 			f.t.Errorf("%s is released, with repeats for %v", release.Value, release.TTL)
 		}
 	})

@@ -19,7 +19,6 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/waiting"
 	"github.com/quorumlock/redlock/internal/protocol"
 	_ "github.com/quorumlock/redlock/internal/test/racecrash" // This lets synctest run under -race.
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -36,29 +35,29 @@ var lockTopic = waiting.Topic{Key: "x"}
 
 // fakeNode grants every request after a round trip, and tells polls that nothing is free. The test publishes for it.
 type fakeNode struct {
-	publish    func(node.Message)
+	publish    func(protocol.Message)
 	setWorking func(bool)
 
 	mu       sync.Mutex
-	requests []node.Request
+	requests []protocol.Request
 	// edit changes each reply, unless it is nil.
-	edit func(*node.Reply)
+	edit func(*protocol.Reply)
 }
 
 func (n *fakeNode) Addr() string { return "fake" }
 
-func (n *fakeNode) Send(req node.Request, done func(node.Reply)) {
+func (n *fakeNode) Send(req protocol.Request, done func(protocol.Reply)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.requests = append(n.requests, req)
-	reply := node.Reply{Vote: quorum.Granted, Sent: true, Now: nowMicros(), Left: -1}
+	reply := protocol.Reply{Vote: quorum.Granted, Sent: true, Now: nowMicros(), Left: -1}
 	if n.edit != nil {
 		n.edit(&reply)
 	}
 	time.AfterFunc(roundTrip, func() { done(reply) })
 }
 
-func (n *fakeNode) Listen(_ string, onMessage func(node.Message), onStateChange func(bool)) (func(), bool) {
+func (n *fakeNode) Listen(_ string, onMessage func(protocol.Message), onStateChange func(bool)) (func(), bool) {
 	n.publish = onMessage
 	n.setWorking = onStateChange
 	return func() {}, true
@@ -184,13 +183,13 @@ func (f *fixture) arriveAndWaitUntilQueued(topic waiting.Topic, kind waiting.Kin
 func (f *fixture) publishHandoff(call *waiting.Call, nodes ...int) string {
 	value := protocol.Stem(call.Values[0]) + "suffix00"
 	for _, i := range nodes {
-		f.nodes[i].publish(node.Message{Kind: node.Granted, Key: "x", Value: value, Token: farToken, At: nowMicros()})
+		f.nodes[i].publish(protocol.Message{Kind: protocol.MessageGranted, Key: "x", Value: value, Token: farToken, At: nowMicros()})
 	}
 	return value
 }
 
 // editReplies changes the replies of all nodes from now on.
-func (f *fixture) editReplies(edit func(*node.Reply)) {
+func (f *fixture) editReplies(edit func(*protocol.Reply)) {
 	for _, n := range f.nodes {
 		n.mu.Lock()
 		n.edit = edit
@@ -199,7 +198,7 @@ func (f *fixture) editReplies(edit func(*node.Reply)) {
 }
 
 // takeRequests returns the requests that the first node has received since the last call.
-func (f *fixture) takeRequests() []node.Request {
+func (f *fixture) takeRequests() []protocol.Request {
 	synctest.Wait()
 	n := f.nodes[0]
 	n.mu.Lock()
@@ -210,10 +209,10 @@ func (f *fixture) takeRequests() []node.Request {
 }
 
 // requireRequests consumes and returns the first node's new requests, which must have exactly these operations.
-func (f *fixture) requireRequests(want ...node.Op) []node.Request {
+func (f *fixture) requireRequests(want ...protocol.Op) []protocol.Request {
 	f.t.Helper()
 	requests := f.takeRequests()
-	var got []node.Op
+	var got []protocol.Op
 	for _, req := range requests {
 		got = append(got, req.Op)
 	}

@@ -8,7 +8,6 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/claim"
 	"github.com/quorumlock/redlock/internal/locker/waiting"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 )
 
 // maxRememberedHandoffs is the number of names at which a Driver forgets its handoffs, to bound its memory.
@@ -89,7 +88,7 @@ func (d *Driver) GiveBack(c *claim.Claim) {
 
 // requestToReturnGrant makes the request for a handed-off key that no call wants. The request releases the key, or
 // hands it on to the next waiter.
-func (d *Driver) requestToReturnGrant(unwanted waiting.Return) node.Request {
+func (d *Driver) requestToReturnGrant(unwanted waiting.Return) protocol.Request {
 	grant := unwanted.Grant
 	release := protocol.Release{Key: grant.Key, Value: grant.Value, RepeatFor: grant.TTL}
 	if !unwanted.HandOff {
@@ -105,9 +104,9 @@ func (d *Driver) requestToReturnGrant(unwanted waiting.Return) node.Request {
 // broadcastGrantReturn sends all nodes the request that gives up a handed-off key. The caller must have called
 // Subscriptions.Retain. broadcastGrantReturn calls Release when all nodes have answered. A failure on a node that may have
 // the key is relayed to the other waiters.
-func (d *Driver) broadcastGrantReturn(req node.Request, mayHaveKey func(i int) bool) {
+func (d *Driver) broadcastGrantReturn(req protocol.Request, mayHaveKey func(i int) bool) {
 	b := d.deps.Group.NewGather(req)
-	handleReply := func(i int, reply node.Reply) {
+	handleReply := func(i int, reply protocol.Reply) {
 		progress := b.Record(i, reply)
 		if progress.Complete {
 			d.deps.Subscriptions.RelayIfStranded(b, mayHaveKey)

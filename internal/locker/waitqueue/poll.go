@@ -8,7 +8,7 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/broadcast"
 	"github.com/quorumlock/redlock/internal/locker/claim"
 	"github.com/quorumlock/redlock/internal/locker/waiting"
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -67,7 +67,7 @@ func (d *Driver) poll(topic waiting.Topic, admitted bool) {
 	if admitted {
 		b.HoldAdmission()
 	}
-	handleReply := func(i int, reply node.Reply) {
+	handleReply := func(i int, reply protocol.Reply) {
 		b.Record(i, reply)
 		d.deps.Tokens.Observe(reply.Token)
 		isLock := topic.Slots == 0

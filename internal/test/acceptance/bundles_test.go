@@ -10,8 +10,9 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/redis/wire"
 	"github.com/quorumlock/redlock/internal/test/require"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -29,10 +30,10 @@ func (t *fixture) mustAcquireEach(locker *redlock.Locker, names ...string) (lock
 }
 
 // countValues counts the lock values in the requests of one operation that a node answers.
-func countValues(n *server, wanted node.Op) *atomic.Int64 {
+func countValues(n *server, wanted protocol.Op) *atomic.Int64 {
 	count := new(atomic.Int64)
 	n.Tap(func(c redlocktest.Command) (action redlocktest.Action) {
-		if op, values, ok := node.Recognise(c.Args()); ok && op == wanted && c.Reply() != nil {
+		if op, values, ok := wire.ValuesInCommand(c.Args()); ok && op == wanted && c.Reply() != nil {
 			count.Add(int64(len(values)))
 		}
 		return action
@@ -89,7 +90,7 @@ func TestRenewalsWithDifferentTTLsShareARequest(t *testing.T) {
 		}
 		var commands atomic.Int64
 		t.Node(0).Tap(func(c redlocktest.Command) (action redlocktest.Action) {
-			if op, _, ok := node.Recognise(c.Args()); ok && op == node.Extend && c.Reply() == nil && c.Args()[0] == "evalsha" {
+			if op, _, ok := wire.ValuesInCommand(c.Args()); ok && op == protocol.OpExtend && c.Reply() == nil && c.Args()[0] == "evalsha" {
 				commands.Add(1)
 			}
 			return action
@@ -164,7 +165,7 @@ func TestGrantAfterUnlockNeedsNoSecondRelease(t *testing.T) {
 		locker := t.newLocker(minuteTTL)
 		slow := t.Node(4)
 		slow.Delay(20 * time.Millisecond)
-		releases := countValues(slow, node.Release)
+		releases := countValues(slow, protocol.OpRelease)
 		require.NoError(t, t.mustAcquireEach(locker, "x")[0].Unlock(t.ctx()))
 		time.Sleep(time.Second)
 		if releases.Load() != 1 || t.mustGet(slow, "x") != "" {

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/redis/wire"
 	"github.com/quorumlock/redlock/internal/test/require"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -32,7 +32,7 @@ func TestLateVouchDoesNotLetAFlushedNodeVote(t *testing.T) {
 				runOnFiveSimulatedNodes(t, func(t *fixture) {
 					for _, n := range t.Nodes() {
 						delayFirstRequests(n, redlocktest.BeforeSend,
-							map[node.Op]time.Duration{protocol.OpSurvey: surveyDelay, protocol.OpVouch: vouchDelay})
+							map[protocol.Op]time.Duration{protocol.OpSurvey: surveyDelay, protocol.OpVouch: vouchDelay})
 					}
 					arrival := time.Now().Add(surveyDelay + vouchDelay)
 					// The first call fails if the nodes reject the retry. An operator would then call again.
@@ -57,7 +57,7 @@ func TestBootstrapOutlastsASlowReplyToItsSurvey(t *testing.T) {
 			t.Run(fmt.Sprint(name, ", ", delay), func(t *testing.T) {
 				runOnFiveSimulatedNodes(t, func(t *fixture) {
 					for _, n := range t.Nodes() {
-						delayFirstRequests(n, redlocktest.BeforeReply, map[node.Op]time.Duration{protocol.OpSurvey: delay})
+						delayFirstRequests(n, redlocktest.BeforeReply, map[protocol.Op]time.Duration{protocol.OpSurvey: delay})
 					}
 					require.NoError(t, bootstrap(t.plainLocker(), t.ctx()))
 				}, redlocktest.Tapped())
@@ -74,7 +74,7 @@ func TestFleetLockerOutlastsALateVouch(t *testing.T) {
 			runOnFiveSimulatedNodes(t, func(t *fixture) {
 				for _, n := range t.Nodes()[:lateNodes] {
 					delayFirstRequests(n, redlocktest.BeforeSend,
-						map[node.Op]time.Duration{protocol.OpVouch: 600 * time.Millisecond})
+						map[protocol.Op]time.Duration{protocol.OpVouch: 600 * time.Millisecond})
 				}
 				t.mustTryAcquire(t.Locker(t.T), "lock:a")
 				t.assertTrue(t.epoch(0).CaughtUp, "the late node does not vote")
@@ -84,8 +84,8 @@ func TestFleetLockerOutlastsALateVouch(t *testing.T) {
 }
 
 // delayFirstRequests delays the first request of each given operation, or its reply, depending on point.
-func delayFirstRequests(n *redlocktest.Node, point redlocktest.Point, delays map[node.Op]time.Duration) {
-	wasSeen := map[node.Op]*atomic.Bool{}
+func delayFirstRequests(n *redlocktest.Node, point redlocktest.Point, delays map[protocol.Op]time.Duration) {
+	wasSeen := map[protocol.Op]*atomic.Bool{}
 	for op := range delays {
 		wasSeen[op] = new(atomic.Bool)
 	}
@@ -99,11 +99,11 @@ func delayFirstRequests(n *redlocktest.Node, point redlocktest.Point, delays map
 	})
 }
 
-func opOf(command redlocktest.Command) (op node.Op, isRequest bool) {
+func opOf(command redlocktest.Command) (op protocol.Op, isRequest bool) {
 	var args []any
 	for _, word := range command.Args() {
 		args = append(args, word)
 	}
-	parsed, isRequest := node.ParseCommand(args)
+	parsed, isRequest := wire.ParseCommand(args)
 	return parsed.Op, isRequest
 }

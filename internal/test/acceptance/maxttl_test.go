@@ -13,8 +13,9 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/redis/wire"
 	"github.com/quorumlock/redlock/internal/test/require"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -64,8 +65,8 @@ func (t *fixture) setMaxTTL(d time.Duration) {
 	t.assertTrue(changed, "the MaxTTL was already %v", d)
 }
 
-func (t *fixture) epoch(i int) node.EpochRecord {
-	e, _ := node.ParseEpoch(t.rawEpoch(i))
+func (t *fixture) epoch(i int) protocol.EpochRecord {
+	e, _ := protocol.ParseEpoch(t.rawEpoch(i))
 	return e
 }
 
@@ -359,7 +360,7 @@ func TestLateCatchUpKeepsTheNewMaxTTL(t *testing.T) {
 		held := make(chan struct{})
 		var once atomic.Bool
 		t.Node(1).Tap(func(c redlocktest.Command) redlocktest.Action {
-			if op, _, _ := node.Recognise(c.Args()); op != node.Settle || c.Args()[0] != "eval" || once.Swap(true) {
+			if op, _, _ := wire.ValuesInCommand(c.Args()); op != protocol.OpCatchUp || c.Args()[0] != "eval" || once.Swap(true) {
 				return redlocktest.Action{}
 			}
 			close(held)

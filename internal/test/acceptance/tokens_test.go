@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
@@ -26,8 +27,8 @@ type skewedNode struct {
 	skew time.Duration
 }
 
-func (s skewedNode) Send(req node.Request, done func(node.Reply)) {
-	if req.Op == node.Acquire || req.Op == node.Resume || req.Op == node.Pass {
+func (s skewedNode) Send(req protocol.Request, done func(protocol.Reply)) {
+	if req.Op == protocol.OpAcquire || req.Op == protocol.OpResume || req.Op == protocol.OpHandoff {
 		req.Token = uint64(max(0, int64(req.Token)+s.skew.Microseconds()))
 	}
 	s.Listener.Send(req, done)
@@ -37,7 +38,7 @@ func (s skewedNode) Send(req node.Request, done func(node.Reply)) {
 func (t *fixture) skewedNodes(ttl, skew time.Duration) (nodes []node.Node, closeAll func()) {
 	var closers []func()
 	for _, client := range t.Clients() {
-		r := node.New(client, node.Options{Timeout: nodeTimeout, Rules: node.Rules{Guard: true, MaxTTL: ttl, N: t.Len(), Fencing: true}})
+		r := node.New(client, node.Options{Timeout: nodeTimeout, Rules: protocol.Rules{Guard: true, MaxTTL: ttl, N: t.Len(), Fencing: true}})
 		closers = append(closers, r.Close)
 		nodes = append(nodes, skewedNode{r, skew})
 	}

@@ -70,7 +70,7 @@ func Test(t *testing.T, newNode func(n *redlocktest.Node, o node.Options, dial D
 					redlocktest.RequireServer(t)
 				}
 				f := &fixture{T: t, server: redlocktest.New(t, 1, append(opts, redlocktest.Proxied())...).Node(0)}
-				o := node.Options{Timeout: longTimeout, Peers: node.NewPeers(), Rules: node.Rules{Fencing: true, N: 1, MaxTTL: ttl}}
+				o := node.Options{Timeout: longTimeout, Peers: node.NewPeers(), Rules: protocol.Rules{Fencing: true, N: 1, MaxTTL: ttl}}
 				dial := new(net.Dialer).DialContext
 				switch name {
 				case "unresponsive", "restarts":
@@ -88,18 +88,18 @@ func Test(t *testing.T, newNode func(n *redlocktest.Node, o node.Options, dial D
 	}
 }
 
-func request(op node.Op, key, value string) node.Request {
-	all := []node.Entry{{Key: key + "1", Value: value + "1"}, {Key: key + "2", Value: value + "2"}}
-	return node.Request{Op: op, Key: key, Value: value, TTL: ttl, Token: proposedToken, Live: longTimeout, All: all}
+func request(op protocol.Op, key, value string) protocol.Request {
+	all := []protocol.Entry{{Key: key + "1", Value: value + "1"}, {Key: key + "2", Value: value + "2"}}
+	return protocol.Request{Op: op, Key: key, Value: value, TTL: ttl, Token: proposedToken, Live: longTimeout, All: all}
 }
 
-func (f *fixture) send(op node.Op, key, value string) <-chan node.Reply {
+func (f *fixture) send(op protocol.Op, key, value string) <-chan protocol.Reply {
 	return f.sendRequest(request(op, key, value))
 }
 
-func (f *fixture) sendRequest(req node.Request) <-chan node.Reply {
-	replies := make(chan node.Reply, 1)
-	f.Send(req, func(r node.Reply) { replies <- r })
+func (f *fixture) sendRequest(req protocol.Request) <-chan protocol.Reply {
+	replies := make(chan protocol.Reply, 1)
+	f.Send(req, func(r protocol.Reply) { replies <- r })
 	return replies
 }
 
@@ -122,7 +122,7 @@ func (f *fixture) requireTrue(ok bool, got ...any) {
 }
 
 // requireVote sends a request, checks the node's vote, and returns the reply.
-func (f *fixture) requireVote(op node.Op, key, value string, want quorum.Vote) node.Reply {
+func (f *fixture) requireVote(op protocol.Op, key, value string, want quorum.Vote) protocol.Reply {
 	f.Helper()
 	r := mustReceive(f, f.send(op, key, value))
 	if r.Vote != want {
@@ -132,7 +132,7 @@ func (f *fixture) requireVote(op node.Op, key, value string, want quorum.Vote) n
 }
 
 // waitForGrant retries a request with the key "k" and the value "mine" until the node grants it.
-func (f *fixture) waitForGrant(op node.Op) {
+func (f *fixture) waitForGrant(op protocol.Op) {
 	f.Helper()
 	require.Eventually(f.T, hangTimeout, "the node grants the request", func() bool {
 		return mustReceive(f, f.send(op, "k", "mine")).Vote == quorum.Granted
@@ -143,45 +143,45 @@ func (f *fixture) waitForGrant(op node.Op) {
 // affecting other requests.
 func testOperations(f *fixture) {
 	f.server.Client().RPush(f.Context(), "list", "x")
-	r := f.requireVote(node.Acquire, "list", "mine", quorum.Unknown)
+	r := f.requireVote(protocol.OpAcquire, "list", "mine", quorum.Unknown)
 	f.requireTrue(r.Permanent && strings.Contains(r.Err.Error(), "WRONGTYPE"), r)
-	r = f.requireVote(node.Acquire, "k", "mine", quorum.Granted)
+	r = f.requireVote(protocol.OpAcquire, "k", "mine", quorum.Granted)
 	require.Equal(f.T, "token", r.Token, proposedToken)
-	r = f.requireVote(node.Acquire, "k", "other", quorum.Refused)
+	r = f.requireVote(protocol.OpAcquire, "k", "other", quorum.Refused)
 	f.requireTrue(r.Holder == "mine" && r.Left > 0 && r.Left <= ttl, r)
-	f.requireVote(node.Extend, "k", "mine", quorum.Granted)
-	f.requireVote(node.Extend, "k", "other", quorum.Refused)
-	f.requireVote(node.Release, "k", "other", quorum.Refused)
-	f.requireVote(node.Inspect, "k", "", quorum.Granted)
-	f.requireVote(node.Release, "k", "mine", quorum.Granted)
-	f.requireVote(node.Inspect, "k", "", quorum.Refused)
-	f.requireVote(node.AcquireAll, "k", "mine", quorum.Granted)
+	f.requireVote(protocol.OpExtend, "k", "mine", quorum.Granted)
+	f.requireVote(protocol.OpExtend, "k", "other", quorum.Refused)
+	f.requireVote(protocol.OpRelease, "k", "other", quorum.Refused)
+	f.requireVote(protocol.OpInspect, "k", "", quorum.Granted)
+	f.requireVote(protocol.OpRelease, "k", "mine", quorum.Granted)
+	f.requireVote(protocol.OpInspect, "k", "", quorum.Refused)
+	f.requireVote(protocol.OpAcquireAll, "k", "mine", quorum.Granted)
 }
 
 // testPolls checks that the client parses the nested lists in a Poll reply, including empty lists. Two Lockers poll a
 // semaphore with three permits. The second Locker must see the first one's queue entry, and its own permit.
 func testPolls(f *fixture) {
 	const family, first, second = "{s}:permit", "AAAAAAAAAAA", "BBBBBBBBBBB"
-	poll := func(locker string, entry node.QueueEntry) node.Reply {
+	poll := func(locker string, entry protocol.QueueEntry) protocol.Reply {
 		entry.Live = ttl
-		return mustReceive(f, f.sendRequest(node.Request{Op: node.Poll, Key: family, Slots: 3, Value: locker, QueueEntries: []node.QueueEntry{entry}}))
+		return mustReceive(f, f.sendRequest(protocol.Request{Op: protocol.OpPoll, Key: family, Slots: 3, Value: locker, QueueEntries: []protocol.QueueEntry{entry}}))
 	}
-	other := node.QueueEntry{Waiter: protocol.WaiterName(first+"waits", ttl), Ticket: 1_800_000_000_000_001}
+	other := protocol.QueueEntry{Waiter: protocol.WaiterName(first+"waits", ttl), Ticket: 1_800_000_000_000_001}
 	r := poll(first, other)
 	f.requireTrue(r.Vote == quorum.Granted && slices.Equal(r.Free, []int{0, 1, 2}) && r.QueueEntries == nil && r.Handed == nil && r.Left < 0, r)
 
-	handed := node.Entry{Key: keyspace.Slot(family, 1), Value: second + "waits"}
-	f.requireVote(node.Acquire, handed.Key, handed.Value, quorum.Granted)
-	r = poll(second, node.QueueEntry{Waiter: protocol.WaiterName(handed.Value, ttl), Ticket: 1})
+	handed := protocol.Entry{Key: keyspace.Slot(family, 1), Value: second + "waits"}
+	f.requireVote(protocol.OpAcquire, handed.Key, handed.Value, quorum.Granted)
+	r = poll(second, protocol.QueueEntry{Waiter: protocol.WaiterName(handed.Value, ttl), Ticket: 1})
 	f.requireTrue(r.Vote == quorum.Granted && slices.Equal(r.Free, []int{0, 2}) && r.Token == proposedToken && r.Left > 0 && r.Now > 0, r)
-	f.requireTrue(slices.Equal(r.QueueEntries, []node.QueueEntry{other}) && slices.Equal(r.Handed, []node.Entry{handed}), r)
+	f.requireTrue(slices.Equal(r.QueueEntries, []protocol.QueueEntry{other}) && slices.Equal(r.Handed, []protocol.Entry{handed}), r)
 }
 
 // testOrder checks that requests are executed in the order in which they were sent, in batches too.
 func testOrder(f *fixture) {
-	var all []<-chan node.Reply
+	var all []<-chan protocol.Reply
 	for i := range 500 {
-		all = append(all, f.send(node.Acquire, "k", fmt.Sprint("v", i)), f.send(node.Release, "k", fmt.Sprint("v", i)))
+		all = append(all, f.send(protocol.OpAcquire, "k", fmt.Sprint("v", i)), f.send(protocol.OpRelease, "k", fmt.Sprint("v", i)))
 	}
 	for i, replies := range all {
 		r := mustReceive(f, replies)
@@ -192,26 +192,26 @@ func testOrder(f *fixture) {
 // testUnresponsiveServer checks that a request to a partitioned server times out, and that the node votes again when
 // the partition heals.
 func testUnresponsiveServer(f *fixture) {
-	f.waitForGrant(node.Acquire)
+	f.waitForGrant(protocol.OpAcquire)
 	f.server.Cut()
 	began := time.Now()
-	r := f.requireVote(node.Extend, "k", "mine", quorum.Unknown)
+	r := f.requireVote(protocol.OpExtend, "k", "mine", quorum.Unknown)
 	f.requireTrue(time.Since(began) <= longTimeout && errors.Is(r.Err, node.ErrTimeout), time.Since(began), r)
 	f.server.Mend()
-	f.waitForGrant(node.Extend)
+	f.waitForGrant(protocol.OpExtend)
 }
 
 // testRestarts checks that the node works after a restart, which deletes the scripts and breaks the
 // connection. The client must not replace an idle connection unnoticed, because the node has to
 // learn which server it talks to.
 func testRestarts(f *fixture) {
-	f.waitForGrant(node.Acquire)
+	f.waitForGrant(protocol.OpAcquire)
 	f.server.Kill()
-	f.requireTrue(f.requireVote(node.Acquire, "k2", "mine", quorum.Unknown).Err != nil, "no error from a killed server")
+	f.requireTrue(f.requireVote(protocol.OpAcquire, "k2", "mine", quorum.Unknown).Err != nil, "no error from a killed server")
 	for _, idle := range []time.Duration{0, 4 * shortTimeout} { // Some libraries check idle connections periodically.
 		require.NoError(f.T, f.server.RestartEmpty())
 		time.Sleep(idle)
-		f.waitForGrant(node.Acquire)
+		f.waitForGrant(protocol.OpAcquire)
 		id, _, _ := strings.Cut(f.Server(), "/")
 		f.requireTrue(id != "" && strings.Contains(f.server.Client().Info(f.Context(), "server").Val(), "run_id:"+id), "a stale run_id:", id)
 	}
@@ -220,24 +220,24 @@ func testRestarts(f *fixture) {
 // testMessages checks that a waiter gets a message when the key is free.
 func testMessages(f *fixture) {
 	const locker = "AAAAAAAAAAA"
-	messages := make(chan node.Message, 9)
+	messages := make(chan protocol.Message, 9)
 	subscribed := make(chan bool, 9)
-	stop, ok := f.Listen(locker, func(m node.Message) { messages <- m }, func(active bool) { subscribed <- active })
+	stop, ok := f.Listen(locker, func(m protocol.Message) { messages <- m }, func(active bool) { subscribed <- active })
 	f.requireTrue(ok && mustReceive(f, subscribed), "no subscription")
 	defer stop()
-	f.requireVote(node.Acquire, "k", "mine", quorum.Granted)
-	f.requireVote(node.Enter, "k", locker+"waits", quorum.Refused)
-	f.requireVote(node.Release, "k", "mine", quorum.Granted)
+	f.requireVote(protocol.OpAcquire, "k", "mine", quorum.Granted)
+	f.requireVote(protocol.OpEnter, "k", locker+"waits", quorum.Refused)
+	f.requireVote(protocol.OpRelease, "k", "mine", quorum.Granted)
 	m := mustReceive(f, messages)
-	f.requireTrue(m.Kind == node.Free && m.Key == "k" && m.Value == locker+"waits", m)
+	f.requireTrue(m.Kind == protocol.MessageFree && m.Key == "k" && m.Value == locker+"waits", m)
 }
 
 // testProcessExit checks that a release has been written to the socket when Written returns, so that the application
 // can exit immediately.
 func testProcessExit(f *fixture) {
-	f.requireVote(node.Acquire, "k", "mine", quorum.Granted)
+	f.requireVote(protocol.OpAcquire, "k", "mine", quorum.Granted)
 	f.slowWrites.Store(true)
-	f.send(node.Release, "k", "mine")
+	f.send(protocol.OpRelease, "k", "mine")
 	f.Written("mine")
 	f.exited.Store(true)
 	require.Eventually(f.T, hangTimeout, "the key is deleted", func() bool {

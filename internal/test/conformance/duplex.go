@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
@@ -320,9 +321,9 @@ func testPostponedDeadline(f *duplexFixture) {
 func testRequestsToDistantNodeOverlap(f *duplexFixture) {
 	const oneWay = 100 * time.Millisecond
 	f.server.Delay(oneWay)
-	f.Redis = node.NewClient(f.client, node.Options{Timeout: noTimeout, Peers: node.NewPeers(), Rules: node.Rules{N: 1, MaxTTL: ttl}})
+	f.Redis = node.NewClient(f.client, node.Options{Timeout: noTimeout, Peers: node.NewPeers(), Rules: protocol.Rules{N: 1, MaxTTL: ttl}})
 	f.Cleanup(f.Close)
-	f.requireVote(node.Acquire, "k", "mine", quorum.Granted) // The node measures the round-trip time.
+	f.requireVote(protocol.OpAcquire, "k", "mine", quorum.Granted) // The node measures the round-trip time.
 
 	// The node stops sending while a reply is overdue, so an overloaded machine may need several attempts.
 	attempt := 0
@@ -331,15 +332,15 @@ func testRequestsToDistantNodeOverlap(f *duplexFixture) {
 		firstKey, secondKey := fmt.Sprint("first", attempt), fmt.Sprint("second", attempt)
 		release := f.holdReplies()
 		bytesBefore := f.bytesWritten.Load()
-		first := f.send(node.Acquire, firstKey, firstKey)
+		first := f.send(protocol.OpAcquire, firstKey, firstKey)
 		require.Eventually(f.T, hangTimeout, "the first request is written", func() bool {
 			return f.bytesWritten.Load() > bytesBefore
 		})
-		second := f.send(node.Acquire, secondKey, secondKey)
+		second := f.send(protocol.OpAcquire, secondKey, secondKey)
 		time.Sleep(3 * oneWay)
 		secondHasArrived := f.server.Client().Exists(f.Context(), secondKey).Val() == 1
 		release()
-		for _, replies := range []<-chan node.Reply{first, second} {
+		for _, replies := range []<-chan protocol.Reply{first, second} {
 			r := mustReceive(f.fixture, replies)
 			f.requireTrue(r.Vote == quorum.Granted, r)
 		}

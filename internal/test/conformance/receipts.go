@@ -8,23 +8,23 @@ import (
 	"regexp"
 
 	"github.com/quorumlock/redlock/internal/nodeerror"
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/quorum"
 )
 
 // testReceipts checks that a reply with the wrong receipt does not count as a vote, and makes the node drop the
 // connection. A receipt is a number that a script echoes, so that the client can match the reply to its command.
 func testReceipts(f *fixture) {
-	f.requireVote(node.Acquire, "k", "mine", quorum.Granted)
+	f.requireVote(protocol.OpAcquire, "k", "mine", quorum.Granted)
 
 	// Only existing connections corrupt receipts, so the retry on a new connection succeeds.
 	f.faultyDials.Store(f.dials.Load())
-	r := f.requireVote(node.Acquire, "k", "mine", quorum.Granted)
+	r := f.requireVote(protocol.OpAcquire, "k", "mine", quorum.Granted)
 	f.requireTrue(r.Repeated, r)
 
 	// All connections corrupt receipts, so the request fails.
 	f.faultyDials.Store(math.MaxInt32)
-	r = f.requireVote(node.Acquire, "k", "mine", quorum.Unknown)
+	r = f.requireVote(protocol.OpAcquire, "k", "mine", quorum.Unknown)
 	f.requireTrue(errors.Is(r.Err, nodeerror.ErrStrayReply) && r.Sent && !r.Permanent, r)
 }
 

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlocktest"
@@ -22,14 +23,14 @@ func testResets(t *testing.T, newClient func(t *testing.T, n *redlocktest.Node, 
 	letTimeOut := func(*fixture) {}
 	closeNode := func(f *fixture) { f.Close() }
 	for name, row := range map[string]struct {
-		op        node.Op
+		op        protocol.Op
 		abandon   func(*fixture)
 		wantReset bool
 	}{
-		"an acquire times out":    {node.Acquire, letTimeOut, true},
-		"a release times out":     {node.Release, letTimeOut, false},
-		"Close during an acquire": {node.Acquire, closeNode, true},
-		"Close during a release":  {node.Release, closeNode, false},
+		"an acquire times out":    {protocol.OpAcquire, letTimeOut, true},
+		"a release times out":     {protocol.OpRelease, letTimeOut, false},
+		"Close during an acquire": {protocol.OpAcquire, closeNode, true},
+		"Close during a release":  {protocol.OpRelease, closeNode, false},
 	} {
 		t.Run("reset/"+name, func(t *testing.T) {
 			t.Parallel()
@@ -41,8 +42,8 @@ func testResets(t *testing.T, newClient func(t *testing.T, n *redlocktest.Node, 
 			}
 			f.Redis = node.NewClient(newClient(t, f.server, dial), node.Options{Timeout: shortTimeout})
 			defer f.Close()
-			f.waitForGrant(node.Acquire)
-			f.waitForGrant(node.Release)
+			f.waitForGrant(protocol.OpAcquire)
+			f.waitForGrant(protocol.OpRelease)
 			f.send(row.op, lostKey, "lost")
 			conn := mustReceive(f, dropped)
 			row.abandon(f)

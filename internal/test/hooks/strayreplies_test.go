@@ -16,6 +16,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/redis/wire"
 	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
@@ -38,14 +39,14 @@ func (h resultHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.Pr
 }
 
 // onResult calls change for each command of an operation that has a result, one at a time.
-func onResult(clients []redis.UniversalClient, op node.Op, change func(*redis.Cmd)) {
+func onResult(clients []redis.UniversalClient, op protocol.Op, change func(*redis.Cmd)) {
 	var mu sync.Mutex
 	for _, client := range clients {
 		client.AddHook(resultHook{change: func(cmds []redis.Cmder) {
 			mu.Lock()
 			defer mu.Unlock()
 			for _, cmd := range cmds {
-				command, ok := node.ParseCommand(cmd.Args())
+				command, ok := wire.ParseCommand(cmd.Args())
 				if ok && command.Op == op && cmd.(*redis.Cmd).Val() != nil {
 					change(cmd.(*redis.Cmd))
 				}
@@ -76,15 +77,15 @@ func newBootstrappedFleet(t *testing.T) *redlocktest.Fleet {
 	return fleet
 }
 
-func sendAndWait(n node.Node, req node.Request) node.Reply {
-	replies := make(chan node.Reply, 1)
-	n.Send(req, func(reply node.Reply) { replies <- reply })
+func sendAndWait(n node.Node, req protocol.Request) protocol.Reply {
+	replies := make(chan protocol.Reply, 1)
+	n.Send(req, func(reply protocol.Reply) { replies <- reply })
 	return <-replies
 }
 
 func newNode(t *testing.T, client redis.UniversalClient, options node.Options) *node.Redis {
 	options.Timeout = time.Second
-	options.Rules = node.Rules{Guard: true, Fencing: true, N: 3, MaxTTL: 10 * time.Second}
+	options.Rules = protocol.Rules{Guard: true, Fencing: true, N: 3, MaxTTL: 10 * time.Second}
 	n := node.New(client, options)
 	t.Cleanup(n.Close)
 	return n
@@ -102,14 +103,14 @@ func assertStrayReply(t *testing.T, what string, err error) {
 func TestReplyToAnIdenticalEarlierRequestIsRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fleet := newBootstrappedFleet(t)
-		for _, op := range []node.Op{
-			node.Acquire, node.AcquireAll, node.Extend, node.Resume, node.Fence, node.Release, node.Poll,
-			node.Mark, node.Survey, node.Settle, node.Vouch, protocol.OpReadLongLocks,
+		for _, op := range []protocol.Op{
+			protocol.OpAcquire, protocol.OpAcquireAll, protocol.OpExtend, protocol.OpResume, protocol.OpFence, protocol.OpRelease, protocol.OpPoll,
+			protocol.OpMark, protocol.OpSurvey, protocol.OpCatchUp, protocol.OpVouch, protocol.OpReadLongLocks,
 		} {
 			clients := newClients(t, fleet)
 			onResult(clients, op, replayFirst(always))
 			n := newNode(t, clients[0], node.Options{})
-			req := node.Request{Op: op, Key: "k", Value: "0", TTL: time.Second, All: []node.Entry{{Key: "k", Value: "0"}}}
+			req := protocol.Request{Op: op, Key: "k", Value: "0", TTL: time.Second, All: []protocol.Entry{{Key: "k", Value: "0"}}}
 			require.NoError(t, sendAndWait(n, req).Err)
 			assertStrayReply(t, op.String(), sendAndWait(n, req).Err)
 		}
@@ -134,7 +135,7 @@ func TestGrantFromOneNodeDoesNotCountForAnother(t *testing.T) {
 			"own connections": newClients(t, fleet),
 			"borrowed pools":  wrapClients(newClients(t, fleet)),
 		} {
-			onResult(clients, node.Acquire, replayFirst(always))
+			onResult(clients, protocol.OpAcquire, replayFirst(always))
 			_, err := newLocker(t, clients, new(logBuffer).option()).TryLock(t.Context(), name)
 			assertStrayReply(t, name, err)
 			synctest.Wait()
@@ -148,7 +149,7 @@ func TestGrantFromOneNodeDoesNotCountForAnother(t *testing.T) {
 func TestOneStrayReplyIsReportedAndCostsNoVote(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		clients := newClients(t, newBootstrappedFleet(t))
-		onResult(clients, node.Acquire, replayFirst(1))
+		onResult(clients, protocol.OpAcquire, replayFirst(1))
 		var reports []error
 		n := newNode(t, clients[0], node.Options{Notify: func(_ string, err error) { reports = append(reports, err) }})
 		sendAndWait(n, protocol.Acquire{Key: "k", Value: "holder", TTL: time.Second}.Request())
@@ -167,7 +168,7 @@ func TestStrayRenewalsOnEveryNodeLoseNoLock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		clients := newClients(t, newBootstrappedFleet(t))
 		for i := range clients {
-			onResult(clients[i:i+1], node.Extend, replayFirst(2))
+			onResult(clients[i:i+1], protocol.OpExtend, replayFirst(2))
 		}
 		lock, err := newLocker(t, clients, new(logBuffer).option()).Lock(t.Context(), "k", redlock.TTL(time.Second))
 		require.NoError(t, err)
@@ -182,7 +183,7 @@ func TestResultsSwappedWithinABundleExtendNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fleet := newBootstrappedFleet(t)
 		clients := newClients(t, fleet)
-		onResult(clients, node.Extend, func(cmd *redis.Cmd) { slices.Reverse(cmd.Val().([]any)) })
+		onResult(clients, protocol.OpExtend, func(cmd *redis.Cmd) { slices.Reverse(cmd.Val().([]any)) })
 		locker := newLocker(t, clients, new(logBuffer).option())
 		var locks []*redlock.Lock
 		for i := range 2 {
@@ -206,7 +207,7 @@ func TestResultsSwappedWithinABundleExtendNothing(t *testing.T) {
 func TestStrayNoScriptDoesNotRepeatForceUnlockOrHandoff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fleet := newBootstrappedFleet(t)
-		for _, op := range []node.Op{node.Force, node.Pass} {
+		for _, op := range []protocol.Op{protocol.OpForce, protocol.OpHandoff} {
 			clients := newClients(t, fleet)
 			noScript := clients[0].EvalSha(t.Context(), strings.Repeat("0", 40), nil).Err()
 			var runs atomic.Int32
@@ -216,7 +217,7 @@ func TestStrayNoScriptDoesNotRepeatForceUnlockOrHandoff(t *testing.T) {
 				cmd.SetErr(noScript)
 			})
 			sendAndWait(newNode(t, clients[0], node.Options{}),
-				node.Request{Op: op, Key: "k", Value: "v", TTL: time.Second})
+				protocol.Request{Op: op, Key: "k", Value: "v", TTL: time.Second})
 			if runs.Load() != 1 {
 				t.Errorf("%s has run %d times", op, runs.Load())
 			}
@@ -230,7 +231,7 @@ func TestRepairDoesNotVoteAfterAStrayNoScript(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		clients := newClients(t, newBootstrappedFleet(t))
 		noScript := clients[0].EvalSha(t.Context(), strings.Repeat("0", 40), nil).Err()
-		onResult(clients, node.Extend, func(cmd *redis.Cmd) {
+		onResult(clients, protocol.OpExtend, func(cmd *redis.Cmd) {
 			if cmd.Name() == "evalsha" {
 				cmd.SetVal(nil)
 				cmd.SetErr(noScript)
@@ -251,7 +252,7 @@ func TestRepairDoesNotVoteAfterAStrayNoScript(t *testing.T) {
 func TestPersistentStrayRepliesCauseFewReconnects(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		clients := newClients(t, newBootstrappedFleet(t))
-		onResult(clients, node.Acquire, replayFirst(always))
+		onResult(clients, protocol.OpAcquire, replayFirst(always))
 		var handshakes atomic.Int32
 		onResult(clients, protocol.OpAdmit, func(*redis.Cmd) { handshakes.Add(1) })
 		n := newNode(t, clients[0], node.Options{})
@@ -291,9 +292,9 @@ func TestNumberInPlaceOfInfoIsAStrayReply(t *testing.T) {
 func TestHookCanReadResultsWithParseReply(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		clients := newClients(t, newBootstrappedFleet(t))
-		var seen node.Reply
-		onResult(clients, node.Acquire, func(cmd *redis.Cmd) {
-			command, _ := node.ParseCommand(cmd.Args())
+		var seen protocol.Reply
+		onResult(clients, protocol.OpAcquire, func(cmd *redis.Cmd) {
+			command, _ := wire.ParseCommand(cmd.Args())
 			seen = node.ParseReply(command.Requests[0], node.Result{Value: cmd.Val().([]any)[0]}, command.Rules)
 		})
 		n := newNode(t, clients[0], node.Options{})

@@ -3,7 +3,6 @@ package model
 import (
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 )
 
 func (s *Server) enter(req protocol.Enter) any {
@@ -14,7 +13,7 @@ func (s *Server) enter(req protocol.Enter) any {
 	if s.holds(req.Key, req.Value) {
 		holder = req.Value
 	} else if req.Ticket != 0 {
-		self := node.QueueEntry{Waiter: protocol.WaiterName(req.Value, req.TTL), Ticket: req.Ticket, Live: req.EntryLifetime}
+		self := protocol.QueueEntry{Waiter: protocol.WaiterName(req.Value, req.TTL), Ticket: req.Ticket, Live: req.EntryLifetime}
 		first = s.putEntries(keyspace.Queue(req.Key), self).isFirst(self.Waiter)
 		switch {
 		case protocol.IsReader(req.Value):
@@ -24,7 +23,7 @@ func (s *Server) enter(req protocol.Enter) any {
 				holder = ""
 			}
 		case first && holder != "" && holder != protocol.ReadersMarker:
-			s.publish(node.Waits, req.Key, holder, 0, self.Waiter)
+			s.publish(protocol.MessageWaits, req.Key, holder, 0, self.Waiter)
 		}
 	}
 	return []any{left, holder, decimal(s.nowMicros()), boolResult(first)}
@@ -58,7 +57,7 @@ func (s *Server) leave(req protocol.Leave) any {
 	case !found && next != "", (!found || shared) && next == "" && !protocol.IsReader(req.Value):
 		s.wakeWaiters(req.Key)
 	case !shared && next != "":
-		s.publish(node.Waits, req.Key, protocol.CutValue(e.value), 0, next)
+		s.publish(protocol.MessageWaits, req.Key, protocol.CutValue(e.value), 0, next)
 	}
 	return boolResult(wasQueued)
 }
@@ -69,7 +68,7 @@ func (s *Server) slots(req protocol.Slots) any {
 	if req.Ticket == 0 {
 		first = s.queue(queueKey(req.Family, req.SlotCount)).hasSpareSlots(len(free))
 	} else {
-		self := node.QueueEntry{Waiter: protocol.WaiterName(req.Value, req.TTL), Ticket: req.Ticket, Live: req.EntryLifetime}
+		self := protocol.QueueEntry{Waiter: protocol.WaiterName(req.Value, req.TTL), Ticket: req.Ticket, Live: req.EntryLifetime}
 		q := s.putEntries(queueKey(req.Family, req.SlotCount), self)
 		entry, _ := q.firstFor(firstOrZero(free))
 		first = q.entries[0].waiter == self.Waiter || entry.waiter == self.Waiter

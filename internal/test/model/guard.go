@@ -7,7 +7,6 @@ import (
 
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 )
 
 // epoch is the record in which a node stores its fleet settings and quarantine state; see epoch.lua.
@@ -78,7 +77,7 @@ func (s *Server) recordTTLInUse(ttl int64) {
 	s.Data.ttls[ttl] = max(s.Data.ttls[ttl], s.nowMillis()+ttl)
 }
 
-func (s *Server) setMaxTTL(rules *node.Rules, req protocol.SetMaxTTL) any {
+func (s *Server) setMaxTTL(rules *protocol.Rules, req protocol.SetMaxTTL) any {
 	ep := &s.Data.epoch
 	old := ep.maxTTL
 	switch {
@@ -98,7 +97,7 @@ func (s *Server) setMaxTTL(rules *node.Rules, req protocol.SetMaxTTL) any {
 }
 
 // checkGuard calls checkVote if the client uses the restart guard.
-func (s *Server) checkGuard(rules *node.Rules) (abstention []any, floor uint64) {
+func (s *Server) checkGuard(rules *protocol.Rules) (abstention []any, floor uint64) {
 	if !rules.Guard {
 		return nil, 0
 	}
@@ -118,13 +117,13 @@ func reasonOf(abstention []any) string {
 }
 
 // votes reports whether the server votes for a client with these rules.
-func (s *Server) votes(rules *node.Rules) bool {
+func (s *Server) votes(rules *protocol.Rules) bool {
 	abstention, _ := s.checkVote(rules.N)
 	return abstention == nil
 }
 
 // isWaiting reports whether only its quarantine or its catch-up keeps the server from voting.
-func (s *Server) isWaiting(rules *node.Rules) bool {
+func (s *Server) isWaiting(rules *protocol.Rules) bool {
 	abstention, _ := s.checkVote(rules.N)
 	return reasonOf(abstention) == "quarantine" || reasonOf(abstention) == "behind"
 }
@@ -146,7 +145,7 @@ func (s *Server) microsAfterAdmission(quarantine int64) int64 {
 }
 
 // Quarantine starts a quarantine of length d, as a client does that finds new data.
-func (s *Server) Quarantine(rules node.Rules, d time.Duration) {
+func (s *Server) Quarantine(rules protocol.Rules, d time.Duration) {
 	rules.Lag = 0
 	s.admit(&rules, protocol.Admit{MinQuarantine: d, ExpectEpoch: true, ClientUnixMillis: uint64(time.Now().UnixMilli())})
 	s.Data.epoch.quarantine = toMillis(d)
@@ -172,7 +171,7 @@ func (s *Server) keepFloor() {
 }
 
 // admit starts the quarantine of a server with new data, as start-quarantine.lua does.
-func (s *Server) admit(rules *node.Rules, req protocol.Admit) any {
+func (s *Server) admit(rules *protocol.Rules, req protocol.Admit) any {
 	maxTTL := cmp.Or(s.Data.epoch.maxTTL, toMillis(rules.MaxTTL))
 	abstention, _ := s.checkVote(rules.N)
 	if reasonOf(abstention) == "config" {
@@ -212,7 +211,7 @@ func (s *Server) identify(behindSentinel bool) {
 
 // checkOldMaster mirrors check_old_master in check-old-master.lua. It returns an abstention if the master that
 // this server has replaced may grant a key that lives here for another left ms, and otherwise nil.
-func (s *Server) checkOldMaster(rules *node.Rules, left int64) []any {
+func (s *Server) checkOldMaster(rules *protocol.Rules, left int64) []any {
 	lag := toMillis(rules.Lag)
 	if lag == 0 {
 		return nil
@@ -236,7 +235,7 @@ func (s *Server) highestCounter() (highest uint64) {
 
 // mark returns the state that a catch-up reads from each peer: whether it votes, its highest token, its clock and its
 // TTL limits.
-func (s *Server) mark(rules *node.Rules) any {
+func (s *Server) mark(rules *protocol.Rules) any {
 	top := max(s.highestCounter(), s.Data.epoch.floor)
 	ready := s.votes(rules)
 	maxTTL := s.Data.epoch.maxTTL
@@ -245,7 +244,7 @@ func (s *Server) mark(rules *node.Rules) any {
 }
 
 // catchUp completes a catch-up. If the quarantine is over, it sets the token floor and lets the server vote.
-func (s *Server) catchUp(rules *node.Rules, req protocol.CatchUp) any {
+func (s *Server) catchUp(rules *protocol.Rules, req protocol.CatchUp) any {
 	ep := &s.Data.epoch
 	surveyed := int64(req.SurveyedAt)
 	clock := cmp.Or(int64(req.ClientUnixMillis), s.nowMillis())
@@ -302,18 +301,18 @@ func (s *Server) catchUp(rules *node.Rules, req protocol.CatchUp) any {
 }
 
 // survey returns the server's identity, and whether it has an epoch or any lock data.
-func (s *Server) survey(rules *node.Rules) any {
+func (s *Server) survey(rules *protocol.Rules) any {
 	ep := &s.Data.epoch
-	state := node.Blank
+	state := protocol.StateBlank
 	readOnly := *s // A Survey stores no new identity.
 	abstention, _ := readOnly.checkVote(rules.N)
 	switch {
 	case abstention == nil, reasonOf(abstention) == "behind":
-		state = node.Valid
+		state = protocol.StateValid
 	case ep.identity != "":
-		state = node.Epoch
+		state = protocol.StateEpoch
 	case len(s.Data.counters) > 0 || len(s.Held("")) > 0:
-		state = node.Keys
+		state = protocol.StateKeys
 	}
 	if ep.identity != "" {
 		return s.withPlaceholderFlag([]any{s.Identity, string(state), decimal(s.nowMicros()), ep.maxTTL, s.longLockTTL()})
@@ -322,7 +321,7 @@ func (s *Server) survey(rules *node.Rules) any {
 }
 
 // vouch lets the server vote without a quarantine, as Bootstrap and ForceBootstrap request.
-func (s *Server) vouch(rules *node.Rules, req protocol.Vouch) any {
+func (s *Server) vouch(rules *protocol.Rules, req protocol.Vouch) any {
 	late := req.Deadline != 0 && s.nowMicros() > int64(req.Deadline)
 	old := s.Data.epoch
 	mayReplace := old.identity == "" || req.Force && old.n == rules.N
@@ -340,7 +339,7 @@ func (s *Server) vouch(rules *node.Rules, req protocol.Vouch) any {
 }
 
 // checkWrite only asks the guard, because the model has neither a memory limit nor permissions.
-func (s *Server) checkWrite(rules *node.Rules) any {
+func (s *Server) checkWrite(rules *protocol.Rules) any {
 	if abstention, _ := s.checkGuard(rules); abstention != nil {
 		return abstention
 	}
@@ -348,7 +347,7 @@ func (s *Server) checkWrite(rules *node.Rules) any {
 }
 
 // watch answers a client's periodic status check.
-func (s *Server) watch(rules *node.Rules, req protocol.Watch) any {
+func (s *Server) watch(rules *protocol.Rules, req protocol.Watch) any {
 	abstention, _ := s.checkVote(rules.N)
 	switch {
 	case s.Data.epoch.identity == "" && !req.ExpectEpoch:

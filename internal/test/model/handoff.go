@@ -6,11 +6,10 @@ import (
 
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 )
 
 // handoff releases a key and gives it to a waiter, as handoff.lua does.
-func (s *Server) handoff(rules *node.Rules, req protocol.Handoff) any {
+func (s *Server) handoff(rules *protocol.Rules, req protocol.Handoff) any {
 	s.liftBarrier(req.Key)
 	s.endLongLock(req.Key, req.Value, protocol.TombstoneOfRelease)
 	e, found := s.lookup(req.Key)
@@ -28,7 +27,7 @@ func (s *Server) handoff(rules *node.Rules, req protocol.Handoff) any {
 }
 
 // giveToWaiter gives the key to the successor, and reports whether that succeeded.
-func (s *Server) giveToWaiter(rules *node.Rules, req protocol.Handoff, holderMatches bool) bool {
+func (s *Server) giveToWaiter(rules *protocol.Rules, req protocol.Handoff, holderMatches bool) bool {
 	q := s.queue(queueKey(req.Key, req.SlotCount))
 	permit := req.SlotCount > 0
 	slot := 0
@@ -77,7 +76,7 @@ func (s *Server) giveToWaiter(rules *node.Rules, req protocol.Handoff, holderMat
 	if req.SlotCount > protocol.MaxSlotsReadDirectly {
 		s.recordHandedKey(next.agent(), req.Key, ttl)
 	}
-	if !s.publish(node.Granted, req.Key, value, token, successor, more...) {
+	if !s.publish(protocol.MessageGranted, req.Key, value, token, successor, more...) {
 		return false
 	}
 	s.set(req.Key, value, ttl)
@@ -96,7 +95,7 @@ func withSuffix(value, suffix string) string {
 
 // handoffToken returns the token of a handoff. new_token in handoff.lua explains why a permit keeps
 // the proposed one.
-func (s *Server) handoffToken(rules *node.Rules, req protocol.Handoff, floor uint64, permitFromHolder bool) int64 {
+func (s *Server) handoffToken(rules *protocol.Rules, req protocol.Handoff, floor uint64, permitFromHolder bool) int64 {
 	if rules.Fencing && permitFromHolder && floor < req.ProposedToken && req.ProposedToken <= s.tokenCap() {
 		s.raiseCounterTo(req.Key, req.ProposedToken)
 		return int64(req.ProposedToken)

@@ -1,9 +1,6 @@
 package model
 
-import (
-	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
-)
+import "github.com/quorumlock/redlock/internal/protocol"
 
 // watchLife is how long in ms a watchRecord outlives a check.
 const watchLife = 3000
@@ -20,7 +17,7 @@ type watchRecord struct {
 }
 
 // currentWatch returns the watch that is running, or else one that begins now.
-func (s *Server) currentWatch(rules *node.Rules, req protocol.Admit) watchRecord {
+func (s *Server) currentWatch(rules *protocol.Rules, req protocol.Admit) watchRecord {
 	now := s.nowMillis()
 	lag := toMillis(rules.Lag)
 	stored := s.Data.watch

@@ -8,23 +8,22 @@ import (
 
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/test/require"
-	"github.com/quorumlock/redlock/node"
 )
 
 // The random requests of TestModel never fill a page. Here the first page ends among entries that have one expiry.
 func TestModelReadsTheSamePages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, sender := newComparer(t, node.Rules{Guard: true, MaxTTL: time.Second, N: 3}, make(map[node.Op]int))
+		_, sender := newComparer(t, protocol.Rules{Guard: true, MaxTTL: time.Second, N: 3}, make(map[protocol.Op]int))
 		bootstrap(sender)
-		ask := func(req node.Request) *node.Reply {
-			replies := make(chan node.Reply, 1)
-			sender.Send(req, func(reply node.Reply) { replies <- reply })
+		ask := func(req protocol.Request) *protocol.Reply {
+			replies := make(chan protocol.Reply, 1)
+			sender.Send(req, func(reply protocol.Reply) { replies <- reply })
 			reply := <-replies
 			return &reply
 		}
 		request := protocol.CopyPlaceholders{Copier: lockerIDs[0], Turn: time.Second}
 		for i := range protocol.LongLocksPerPage + 1 {
-			entry := node.Entry{Key: fmt.Sprint("k", i), Value: "ended"}
+			entry := protocol.Entry{Key: fmt.Sprint("k", i), Value: "ended"}
 			request.Placeholders = append(request.Placeholders, protocol.LongLock{Entry: entry, Left: time.Hour})
 		}
 		ask(request.Request())

@@ -43,7 +43,7 @@ type comparer struct {
 	t        *testing.T
 	server   *redlocktest.Node
 	model    *Server
-	opCounts map[node.Op]int // the number of comparisons per operation
+	opCounts map[protocol.Op]int // the number of comparisons per operation
 
 	mu            sync.Mutex // needed because the node also sends requests in the background
 	modelMessages []string   // messages that the model has published since the last comparison
@@ -51,7 +51,7 @@ type comparer struct {
 }
 
 // newComparer starts a server and a model. Requests to the returned node go to both.
-func newComparer(t *testing.T, rules node.Rules, opCounts map[node.Op]int, options ...redlocktest.Option) (*comparer, *node.Redis) {
+func newComparer(t *testing.T, rules protocol.Rules, opCounts map[protocol.Op]int, options ...redlocktest.Option) (*comparer, *node.Redis) {
 	server := redlocktest.New(t, 1, append(options, redlocktest.Piped())...).Node(0)
 	comp := &comparer{t: t, server: server, opCounts: opCounts, model: &Server{Data: NewData(), Clock: func() int64 { return time.Now().UnixNano() }}}
 	comp.model.Publish = func(channel, message string) bool {
@@ -77,8 +77,8 @@ func newComparer(t *testing.T, rules node.Rules, opCounts map[node.Op]int, optio
 // bootstrap lets a node vote without a quarantine.
 func bootstrap(sender *node.Redis) {
 	now := uint64(time.Now().UnixMicro())
-	sender.Send(protocol.Survey{Pattern: "*"}.Request(), func(r node.Reply) {
-		sender.Send(protocol.Vouch{Identity: r.Identity, Floor: now, Deadline: now + 1e6}.Request(), func(node.Reply) {})
+	sender.Send(protocol.Survey{Pattern: "*"}.Request(), func(r protocol.Reply) {
+		sender.Send(protocol.Vouch{Identity: r.Identity, Floor: now, Deadline: now + 1e6}.Request(), func(protocol.Reply) {})
 	})
 	synctest.Wait()
 }
@@ -113,12 +113,12 @@ func (comp *comparer) compare(words []any, server node.Result) {
 		return fmt.Sprintf("%#v", r.Value)
 	}
 	opName := "eval"
-	c, ok := node.ParseCommand(words)
+	c, ok := wire.ParseCommand(words)
 	if ok {
 		opName = c.Op.String()
 		comp.opCounts[c.Op]++
 	}
-	if c.Op == node.Poll && server.Err == nil {
+	if c.Op == protocol.OpPoll && server.Err == nil {
 		// The fast path of Poll returns a shorter result, so compare the parsed replies.
 		format = func(r node.Result) string { return fmt.Sprintf("%+v", node.ParseReply(c.Requests[0], r, c.Rules)) }
 	}
@@ -179,21 +179,21 @@ func (comp *comparer) requireSameMessages(sub *redis.PubSub) {
 // another test covers it.
 func TestModel(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
-	opCounts := make(map[node.Op]int)
+	opCounts := make(map[protocol.Op]int)
 	for seed := range uint64(16) {
 		synctest.Test(t, func(t *testing.T) { compareRandomRequests(t, seed, opCounts) })
 	}
 	for op := range protocol.OpCopyLongLocks + 1 {
-		hasOtherTest := op == node.Echo || op == node.Scan || op == node.Poll || wire.IsInfo(op)
+		hasOtherTest := op == protocol.OpEcho || op == protocol.OpScan || op == protocol.OpPoll || wire.IsInfo(op)
 		if opCounts[op] < 5 && !hasOtherTest {
 			t.Errorf("%s was compared %d times", op, opCounts[op])
 		}
 	}
 }
 
-func compareRandomRequests(t *testing.T, seed uint64, opCounts map[node.Op]int) {
+func compareRandomRequests(t *testing.T, seed uint64, opCounts map[protocol.Op]int) {
 	r := rand.New(rand.NewPCG(seed, 0))
-	rules := node.Rules{Guard: seed%5 > 0, Fencing: seed%7 > 0, MaxTTL: 4995 * time.Millisecond, MinQuarantine: 2995 * time.Millisecond, N: 1}
+	rules := protocol.Rules{Guard: seed%5 > 0, Fencing: seed%7 > 0, MaxTTL: 4995 * time.Millisecond, MinQuarantine: 2995 * time.Millisecond, N: 1}
 	if seed >= 4 {
 		rules.N = 3 // A single-node fleet accepts copies only of locks that it already lists.
 	}
@@ -248,13 +248,13 @@ func compareRandomRequests(t *testing.T, seed uint64, opCounts map[node.Op]int) 
 		batchSize := 1 + r.IntN(6)/4*r.IntN(8) // Simultaneous requests are often merged into one command.
 		for range batchSize {
 			req := randomRequest(r, rules.Guard)
-			if req.Op == node.Acquire && batchSize > 1 { // Batched writers that share a counter may get tokens in any order.
+			if req.Op == protocol.OpAcquire && batchSize > 1 { // Batched writers that share a counter may get tokens in any order.
 				req.Key = "k1"
 				req.Value = lockerIDs[0] + protocol.ReaderMark + fmt.Sprint(r.IntN(5))
 			}
-			sender.Send(req, func(node.Reply) {})
+			sender.Send(req, func(protocol.Reply) {})
 			if protocol.IsRelease(req.Op) {
-				sender.Send(protocol.FindTombstone{Key: req.Key, Value: req.Value}.Request(), func(node.Reply) {})
+				sender.Send(protocol.FindTombstone{Key: req.Key, Value: req.Value}.Request(), func(protocol.Reply) {})
 			}
 		}
 		time.Sleep(time.Duration(1+r.IntN(10)) * tick)
@@ -264,7 +264,7 @@ func compareRandomRequests(t *testing.T, seed uint64, opCounts map[node.Op]int) 
 
 // copyAfterRelease copies a long lock, releases or force-unlocks it, and copies it again.
 func copyAfterRelease(r *rand.Rand, sender *node.Redis) {
-	lock := protocol.LongLock{Entry: node.Entry{Key: "k0", Value: randomValue(r)}, Left: 5995 * time.Millisecond}
+	lock := protocol.LongLock{Entry: protocol.Entry{Key: "k0", Value: randomValue(r)}, Left: 5995 * time.Millisecond}
 	copyLock := protocol.CopyLongLocks{
 		Copier:     lockerIDs[0],
 		Turn:       95 * time.Millisecond,
@@ -275,8 +275,8 @@ func copyAfterRelease(r *rand.Rand, sender *node.Redis) {
 	if r.IntN(2) == 0 {
 		end = protocol.Force{Key: lock.Key, Values: []string{lock.Value}}.Request()
 	}
-	for _, req := range []node.Request{copyLock, end, copyLock, protocol.ReadLongLocks{}.Request()} {
-		sender.Send(req, func(node.Reply) {})
+	for _, req := range []protocol.Request{copyLock, end, copyLock, protocol.ReadLongLocks{}.Request()} {
+		sender.Send(req, func(protocol.Reply) {})
 		time.Sleep(tick)
 	}
 }
@@ -284,7 +284,7 @@ func copyAfterRelease(r *rand.Rand, sender *node.Redis) {
 // listAndCopyPlaceholder lists or copies a placeholder, and then copies it again after another request for its key.
 func listAndCopyPlaceholder(r *rand.Rand, sender *node.Redis) {
 	const left = 5995 * time.Millisecond
-	placeholder := protocol.LongLock{Entry: node.Entry{Key: "k0", Value: randomValue(r)}, Left: left}
+	placeholder := protocol.LongLock{Entry: protocol.Entry{Key: "k0", Value: randomValue(r)}, Left: left}
 	copyPlaceholder := protocol.CopyPlaceholders{
 		Copier:       lockerIDs[r.IntN(2)],
 		Turn:         time.Duration(r.IntN(4)) * 95 * time.Millisecond,
@@ -294,19 +294,19 @@ func listAndCopyPlaceholder(r *rand.Rand, sender *node.Redis) {
 		Copier:     lockerIDs[0],
 		Turn:       95 * time.Millisecond,
 		SurveyedAt: uint64(time.Now().UnixMicro()),
-		Locks:      []protocol.LongLock{{Entry: node.Entry{Key: "k0", Value: randomValue(r)}, Left: left}},
+		Locks:      []protocol.LongLock{{Entry: protocol.Entry{Key: "k0", Value: randomValue(r)}, Left: left}},
 	}.Request()
 	list := protocol.Extend{Key: "k0", Value: placeholder.Value, TTL: left, Placeholder: true}.Request()
 	force := forceCommonValues("k0")
-	for _, req := range []node.Request{
+	for _, req := range []protocol.Request{
 		protocol.Acquire{Key: "k0", Value: placeholder.Value, TTL: 1995 * time.Millisecond}.Request(),
-		[]node.Request{list, copyPlaceholder}[r.IntN(2)],
-		[]node.Request{force, copyLock}[r.IntN(2)],
+		[]protocol.Request{list, copyPlaceholder}[r.IntN(2)],
+		[]protocol.Request{force, copyLock}[r.IntN(2)],
 		copyPlaceholder,
 		protocol.ReadLongLocks{Placeholders: true}.Request(),
 		protocol.Inspect{Key: "k0", ListsAll: true}.Request(),
 	} {
-		sender.Send(req, func(node.Reply) {})
+		sender.Send(req, func(protocol.Reply) {})
 		time.Sleep(tick)
 	}
 }
@@ -315,29 +315,29 @@ func listAndCopyPlaceholder(r *rand.Rand, sender *node.Redis) {
 func resumeTwice(r *rand.Rand, sender *node.Redis) {
 	prefix := lockerIDs[0] + []string{"v", protocol.ReaderMark}[r.IntN(2)]
 	old, first, second, third := prefix+"old", prefix+"first", prefix+"second", prefix+"third"
-	for _, req := range []node.Request{
+	for _, req := range []protocol.Request{
 		forceCommonValues("k0"),
-		{Op: node.Acquire, Value: old},
-		{Op: node.Resume, Value: first, Other: old},
-		{Op: []node.Op{node.Release, node.Inspect}[r.IntN(2)], Value: old},
-		{Op: node.Resume, Value: second, Other: old},
-		{Op: []node.Op{node.Resume, node.Inspect}[r.IntN(2)], Value: third, Other: first},
-		{Op: node.Release, Value: first, Other: old},
-		{Op: node.Release, Value: third, Other: first},
-		{Op: node.Inspect},
+		{Op: protocol.OpAcquire, Value: old},
+		{Op: protocol.OpResume, Value: first, Other: old},
+		{Op: []protocol.Op{protocol.OpRelease, protocol.OpInspect}[r.IntN(2)], Value: old},
+		{Op: protocol.OpResume, Value: second, Other: old},
+		{Op: []protocol.Op{protocol.OpResume, protocol.OpInspect}[r.IntN(2)], Value: third, Other: first},
+		{Op: protocol.OpRelease, Value: first, Other: old},
+		{Op: protocol.OpRelease, Value: third, Other: first},
+		{Op: protocol.OpInspect},
 	} {
 		req.Key = "k0"
 		req.TTL = 1995 * time.Millisecond
-		sender.Send(req, func(node.Reply) {})
+		sender.Send(req, func(protocol.Reply) {})
 		time.Sleep(tick) // Without a pause, a release would cancel an acquire that is still queued.
 	}
 }
 
 // randomRequest returns a request for one of two locks or for a semaphore. It uses few distinct keys and values, so
 // that requests often interact.
-func randomRequest(r *rand.Rand, guard bool) node.Request {
+func randomRequest(r *rand.Rand, guard bool) protocol.Request {
 	now := uint64(time.Now().UnixMicro())
-	req := node.Request{
+	req := protocol.Request{
 		Key: fmt.Sprint("k", r.IntN(2)), Value: randomValue(r),
 		TTL:   []time.Duration{95, 1995, 4995, 5995}[r.IntN(8)/2] * time.Millisecond,
 		Token: now + uint64(r.IntN(4)-2)*70_000_000,
@@ -345,13 +345,13 @@ func randomRequest(r *rand.Rand, guard bool) node.Request {
 	if r.IntN(2) == 0 {
 		req.Key = keyspace.Slot(semaphoreFamily, r.IntN(3))
 		if n := r.IntN(10); n < 5 {
-			req.Op = node.Slots
+			req.Op = protocol.OpSlots
 			req.Key = semaphoreFamily
 			req.Slots = 3
 			req.Live = time.Duration(1+r.IntN(4)) * 95 * time.Millisecond
 			switch n {
 			case 0, 1:
-				req.Op = node.LeaveSlots
+				req.Op = protocol.OpLeaveSlots
 			case 2:
 				req.Token = 0
 			}
@@ -360,32 +360,32 @@ func randomRequest(r *rand.Rand, guard bool) node.Request {
 	}
 	switch ttl := req.TTL; r.IntN(30) {
 	case 0, 1, 2, 3:
-		req.Op = node.Acquire
+		req.Op = protocol.OpAcquire
 	case 4, 5, 6:
-		req.Op = node.Extend
+		req.Op = protocol.OpExtend
 		req.Repair = r.IntN(2) == 0 && guard
 		req.Held = req.Token > now
 		if req.Token < now-100_000_000 {
 			second := protocol.Extend{Key: "k2", Value: randomValue(r), TTL: []time.Duration{ttl, 2995 * time.Millisecond}[ttl.Milliseconds()/1000%2], Token: now}.Request()
-			req = protocol.ExtendMany{Extends: []*node.Request{&req, &second}, Repair: req.Repair}.Request()
+			req = protocol.ExtendMany{Extends: []*protocol.Request{&req, &second}, Repair: req.Repair}.Request()
 		}
 	case 7, 8:
-		req.Op = node.Release
+		req.Op = protocol.OpRelease
 		if r.IntN(4) == 0 {
 			req.Other = randomValueOfSameKind(req.Value, r)
 		} else if req.Token < now {
-			req.Op = node.Expire
+			req.Op = protocol.OpExpire
 			req.Next = req.Value + ":ended"
 			req.Live = ttl
 		}
 	case 9:
-		req.Op = node.Resume
+		req.Op = protocol.OpResume
 		req.Other = randomValue(r)
 		if !protocol.IsReader(req.Value) {
 			req.Other = randomValueOfSameKind(req.Value, r)
 		}
 	case 10:
-		req.Op = node.Fence
+		req.Op = protocol.OpFence
 	case 11:
 		req = protocol.Inspect{Key: req.Key, ListsAll: req.TTL > time.Second}.Request()
 	case 12:
@@ -395,7 +395,7 @@ func randomRequest(r *rand.Rand, guard bool) node.Request {
 			req = forceCommonValues(req.Key)
 		}
 	case 13:
-		req = node.Request{Op: node.Mark}
+		req = protocol.Request{Op: protocol.OpMark}
 	case 14:
 		req = protocol.CatchUp{
 			Floor:            req.Token,
@@ -413,24 +413,24 @@ func randomRequest(r *rand.Rand, guard bool) node.Request {
 	case 15:
 		req = protocol.Survey{Pattern: "k*"}.Request()
 		if r.IntN(3) == 0 {
-			req = node.Request{Op: node.SetMaxTTL, TTL: max(ttl, 1995*time.Millisecond)}
+			req = protocol.Request{Op: protocol.OpSetMaxTTL, TTL: max(ttl, 1995*time.Millisecond)}
 		}
 	case 16, 17, 18, 19:
-		req.Op = node.Enter
+		req.Op = protocol.OpEnter
 		req.Live = time.Duration(1+r.IntN(4)) * 95 * time.Millisecond
 		if r.IntN(6) == 0 {
 			req.Token = 0
 		}
 	case 20:
-		req.Op = node.Leave
+		req.Op = protocol.OpLeave
 		req.Held = r.IntN(2) == 0
 	case 21, 22:
-		req.Op = node.AcquireAll
-		req.All = []node.Entry{{Key: "k0", Value: randomWriterValue(r)}, {Key: keyspace.Slot(semaphoreFamily, r.IntN(3)), Value: randomWriterValue(r)}}
+		req.Op = protocol.OpAcquireAll
+		req.All = []protocol.Entry{{Key: "k0", Value: randomWriterValue(r)}, {Key: keyspace.Slot(semaphoreFamily, r.IntN(3)), Value: randomWriterValue(r)}}
 	case 26:
 		req = protocol.ReadLongLocks{}.Request()
 	case 27, 28, 29:
-		lock := protocol.LongLock{Entry: node.Entry{Key: req.Key, Value: req.Value}, Left: time.Duration(r.IntN(3)) * ttl}
+		lock := protocol.LongLock{Entry: protocol.Entry{Key: req.Key, Value: req.Value}, Left: time.Duration(r.IntN(3)) * ttl}
 		req = protocol.CopyLongLocks{
 			Copier:     lockerIDs[r.IntN(6)/5],
 			Turn:       time.Duration(r.IntN(4)) * 95 * time.Millisecond,
@@ -438,7 +438,7 @@ func randomRequest(r *rand.Rand, guard bool) node.Request {
 			Locks:      []protocol.LongLock{lock},
 		}.Request()
 	default:
-		req.Op = node.Pass
+		req.Op = protocol.OpHandoff
 		req.Value = randomWriterValue(r)
 		req.Next = protocol.WaiterName(randomWriterValue(r), req.TTL)
 	}
@@ -451,7 +451,7 @@ func randomValue(r *rand.Rand) string {
 }
 
 // forceCommonValues returns a Force that names every value of randomValue and resumeTwice, so it usually frees the key.
-func forceCommonValues(key string) node.Request {
+func forceCommonValues(key string) protocol.Request {
 	force := protocol.Force{Key: key}
 	for _, id := range lockerIDs {
 		for _, suffix := range []string{"0", "1", "2", "old", "first", "second", "third"} {

@@ -6,13 +6,12 @@ import (
 
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 )
 
 // poll refreshes the entries of one Locker and returns what is free, as poll.lua does.
-func (s *Server) poll(rules *node.Rules, req protocol.Poll) any {
+func (s *Server) poll(rules *protocol.Rules, req protocol.Poll) any {
 	abstention, floor := s.checkGuard(rules)
-	hasRemoved := slices.ContainsFunc(req.Entries, func(entry node.QueueEntry) bool {
+	hasRemoved := slices.ContainsFunc(req.Entries, func(entry protocol.QueueEntry) bool {
 		return entry.Live == 0 && s.queueWithExpired(queueKey(req.Key, req.SlotCount)).has(entry.Waiter)
 	})
 	s.updateEntries(req, abstention == nil)
@@ -53,7 +52,7 @@ func (s *Server) poll(rules *node.Rules, req protocol.Poll) any {
 // updateEntries refreshes and removes the entries of a Poll. A node that does not vote removes them
 // all.
 func (s *Server) updateEntries(req protocol.Poll, votes bool) {
-	var kept, removed []node.QueueEntry
+	var kept, removed []protocol.QueueEntry
 	var longest time.Duration
 	for _, entry := range req.Entries {
 		if entry.Live == 0 || !votes {
@@ -96,7 +95,7 @@ func (s *Server) pollLock(req protocol.Poll, q *queue, ownEntries map[string]boo
 	}
 	if taken && !shared {
 		if hasRemoved || len(q.inLine()) > 0 && ownEntries[q.entries[0].waiter] {
-			s.publish(node.Waits, req.Key, protocol.CutValue(e.value), 0, q.successor(0))
+			s.publish(protocol.MessageWaits, req.Key, protocol.CutValue(e.value), 0, q.successor(0))
 		}
 	} else if req.WakeOthers {
 		s.wakeFirst(q, req.Key, 0, shared, ownEntries)
@@ -157,7 +156,7 @@ func (s *Server) offerSlots(family string, q *queue, ownEntries map[string]bool,
 		if freeCount-len(free) > protocol.MaxSlotsAheadOfFair && protocol.HasFairMark(entry.value()) {
 			return
 		}
-		index := protocol.IndexOfSlotFor(node.QueueEntry{Waiter: entry.waiter, Ticket: entry.ticket}, free)
+		index := protocol.IndexOfSlotFor(protocol.QueueEntry{Waiter: entry.waiter, Ticket: entry.ticket}, free)
 		if locker := lockerOf(entry.value()); !ownEntries[entry.waiter] && offers[locker] < 4 {
 			offers[locker]++
 			s.publishFree(entry, keyspace.Slot(family, free[index]))

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 )
 
 // readerTimeLeft returns how many ms a reader has left, or 0 if the value has no share of the key.
@@ -68,7 +67,7 @@ func (s *Server) expireWithLastReader(key string) bool {
 	return true
 }
 
-func (s *Server) acquireShared(rules *node.Rules, req protocol.Acquire, floor uint64) any {
+func (s *Server) acquireShared(rules *protocol.Rules, req protocol.Acquire, floor uint64) any {
 	e, found := s.lookup(req.Key)
 	writerHolds := found && e.value != protocol.ReadersMarker
 	if writerHolds || (s.queueBarsReader(req.Key, req.Standing) && s.readerTimeLeft(req.Key, req.Value) == 0) {

@@ -1,13 +1,13 @@
 package model
 
 import (
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/wire"
-	"github.com/quorumlock/redlock/node"
 )
 
 // WithReceipt returns the result of a command, given the answer to each of its requests, as receipt.lua does. It may
 // change answers.
-func WithReceipt(receipt wire.Receipt, c node.Command, answers []any) any {
+func WithReceipt(receipt wire.Receipt, c wire.Command, answers []any) any {
 	isList := wire.TakesSeveralLocks(c.Op)
 	switch {
 	case receipt == wire.NoReceipt:
@@ -26,14 +26,14 @@ func WithReceipt(receipt wire.Receipt, c node.Command, answers []any) any {
 	return answers[0]
 }
 
-func areUsualGrants(c node.Command, answers []any) bool {
+func areUsualGrants(c wire.Command, answers []any) bool {
 	for i, answer := range answers {
 		var proposal int64
 		if c.Rules.Fencing {
 			proposal = int64(c.Requests[i].Token)
 		}
-		isProposedToken := c.Op == node.Acquire && answer == proposal
-		isYes := (c.Op == node.Extend || c.Op == node.Release) && answer == resultYes
+		isProposedToken := c.Op == protocol.OpAcquire && answer == proposal
+		isYes := (c.Op == protocol.OpExtend || c.Op == protocol.OpRelease) && answer == resultYes
 		if !isProposedToken && !isYes {
 			return false
 		}

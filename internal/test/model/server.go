@@ -101,7 +101,7 @@ func (s *Server) eval(words []any) node.Result {
 		s.scripts[op.String()] = true
 		return node.Result{Value: resultNo}
 	}
-	c, ok := node.ParseCommand(words)
+	c, ok := wire.ParseCommand(words)
 	switch {
 	case !ok: // The only script that belongs to no operation asks which commands are missing.
 		return node.Result{Value: []any{}}
@@ -139,52 +139,52 @@ func boolResult(condition bool) int64 {
 }
 
 // Answer executes one request, and returns what its script would return.
-func (s *Server) Answer(rules *node.Rules, req *node.Request) any {
+func (s *Server) Answer(rules *protocol.Rules, req *protocol.Request) any {
 	switch req.Op {
-	case node.Acquire:
+	case protocol.OpAcquire:
 		return s.acquire(rules, protocol.AcquireOf(req))
-	case node.AcquireAll:
+	case protocol.OpAcquireAll:
 		return s.acquireAll(rules, protocol.AcquireAllOf(req))
-	case node.Extend:
+	case protocol.OpExtend:
 		return s.extend(rules, protocol.ExtendOf(req))
-	case node.Release:
+	case protocol.OpRelease:
 		return s.release(protocol.ReleaseOf(req))
-	case node.Expire:
+	case protocol.OpExpire:
 		return s.expire(protocol.ExpireOf(req))
-	case node.Resume:
+	case protocol.OpResume:
 		return s.resume(rules, protocol.ResumeOf(req))
-	case node.Fence:
+	case protocol.OpFence:
 		return s.fence(rules, protocol.FenceOf(req))
-	case node.Inspect:
+	case protocol.OpInspect:
 		return s.inspect(protocol.InspectOf(req))
-	case node.Force:
+	case protocol.OpForce:
 		return s.force(protocol.ForceOf(req))
-	case node.Enter:
+	case protocol.OpEnter:
 		return s.enter(protocol.EnterOf(req))
-	case node.Leave:
+	case protocol.OpLeave:
 		return s.leave(protocol.LeaveOf(req))
-	case node.Pass:
+	case protocol.OpHandoff:
 		return s.handoff(rules, protocol.HandoffOf(req))
-	case node.Poll:
+	case protocol.OpPoll:
 		return s.poll(rules, protocol.PollOf(req))
-	case node.Slots:
+	case protocol.OpSlots:
 		return s.slots(protocol.SlotsOf(req))
 	case protocol.OpRelay:
 		return s.relay(protocol.RelayOf(req))
-	case node.Echo:
+	case protocol.OpEcho:
 		echo := protocol.EchoOf(req)
 		return boolResult(s.Publish(echo.Channel, echo.Text))
-	case node.LeaveSlots:
+	case protocol.OpLeaveSlots:
 		return s.leaveSlots(protocol.LeaveSlotsOf(req))
-	case node.Mark:
+	case protocol.OpMark:
 		return s.mark(rules)
-	case node.Settle:
+	case protocol.OpCatchUp:
 		return s.catchUp(rules, protocol.CatchUpOf(req))
-	case node.Survey:
+	case protocol.OpSurvey:
 		return s.survey(rules)
-	case node.SetMaxTTL:
+	case protocol.OpSetMaxTTL:
 		return s.setMaxTTL(rules, protocol.SetMaxTTLOf(req))
-	case node.Vouch:
+	case protocol.OpVouch:
 		return s.vouch(rules, protocol.VouchOf(req))
 	case protocol.OpReadLongLocks:
 		return s.readLongLocks(rules, protocol.ReadLongLocksOf(req))

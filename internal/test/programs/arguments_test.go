@@ -12,6 +12,7 @@ import (
 	"github.com/quorumlock/redlock/fence"
 	redlockgocron "github.com/quorumlock/redlock/gocron"
 	"github.com/quorumlock/redlock/groups"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/leader"
 	"github.com/quorumlock/redlock/multilock"
@@ -168,14 +169,14 @@ var retentionCases = map[string]func(*retentionFixture){
 	"node.ParseURL, a connection string": func(f *retentionFixture) {
 		f.mustKeep(node.ParseURL(f.track("127.0.0.1:1,user=name,password=secret")))
 	},
-	"node.Redis.Send": func(f *retentionFixture) { newPausedNode(f).Send(request(f), func(node.Reply) {}) },
+	"node.Redis.Send": func(f *retentionFixture) { newPausedNode(f).Send(request(f), func(protocol.Reply) {}) },
 	"node.Redis.Send, prepared": func(f *retentionFixture) {
 		req := request(f)
 		req.Prepare()
-		newPausedNode(f).Send(req, func(node.Reply) {})
+		newPausedNode(f).Send(req, func(protocol.Reply) {})
 	},
 	"node.Redis.Listen": func(f *retentionFixture) {
-		stop, _ := newPausedNode(f).Listen(f.track("id"), func(node.Message) {}, func(bool) {})
+		stop, _ := newPausedNode(f).Listen(f.track("id"), func(protocol.Message) {}, func(bool) {})
 		f.Cleanup(stop)
 	},
 	"node.Redis.Written": func(f *retentionFixture) { newPausedNode(f).Written(f.track("value")) },
@@ -267,23 +268,23 @@ func newPausedNode(f *retentionFixture) *node.Redis {
 }
 
 func nodeOptions(f *retentionFixture) node.Options {
-	rules := node.Rules{Namespace: f.track("Namespace"), HashTag: f.track("HashTag")}
+	rules := protocol.Rules{Namespace: f.track("Namespace"), HashTag: f.track("HashTag")}
 	return node.Options{Name: f.track("Name"), Rules: rules, Timeout: time.Second}
 }
 
-func request(f *retentionFixture) node.Request {
-	return node.Request{
-		Op:           node.AcquireAll,
+func request(f *retentionFixture) protocol.Request {
+	return protocol.Request{
+		Op:           protocol.OpAcquireAll,
 		TTL:          time.Second,
 		Key:          f.track("Key"),
 		Value:        f.track("Value"),
 		Other:        f.track("Other"),
 		Next:         f.track("Next"),
 		Suffix:       f.track("Suffix"),
-		Standing:     node.Standing(f.track(string(node.Trying))),
-		Announce:     node.MessageKind(f.track(string(node.Free))),
-		All:          trackSlice(f, node.Entry{Key: f.track("Entry.Key"), Value: f.track("Entry.Value")}),
-		QueueEntries: trackSlice(f, node.QueueEntry{Waiter: f.track("Waiter")}),
+		Standing:     protocol.Standing(f.track(string(protocol.Trying))),
+		Announce:     protocol.MessageKind(f.track(string(protocol.MessageFree))),
+		All:          trackSlice(f, protocol.Entry{Key: f.track("Entry.Key"), Value: f.track("Entry.Value")}),
+		QueueEntries: trackSlice(f, protocol.QueueEntry{Waiter: f.track("Waiter")}),
 	}
 }
 

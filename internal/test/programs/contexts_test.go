@@ -12,6 +12,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	redlockgocron "github.com/quorumlock/redlock/gocron"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/leader"
 	"github.com/quorumlock/redlock/multilock"
@@ -111,8 +112,8 @@ type endlessPages struct{}
 
 func (endlessPages) Addr() string { return "endless" }
 
-func (endlessPages) Send(_ node.Request, done func(node.Reply)) {
-	time.AfterFunc(time.Second, func() { done(node.Reply{Vote: quorum.Granted, State: node.More}) })
+func (endlessPages) Send(_ protocol.Request, done func(protocol.Reply)) {
+	time.AfterFunc(time.Second, func() { done(protocol.Reply{Vote: quorum.Granted, State: protocol.StateMore}) })
 }
 
 const requestTimeout = 100 * time.Millisecond

@@ -10,7 +10,6 @@ import (
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/opaque"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 	"github.com/quorumlock/redlock/redlock"
 )
@@ -34,7 +33,7 @@ func skipQuarantine(ctx context.Context, locker *redlock.Locker) error {
 		return err
 	}
 	// A node that did not reply refuses this request, because the identity does not match.
-	vouched, err := group.GatherPages(ctx, func(i int) node.Request {
+	vouched, err := group.GatherPages(ctx, func(i int) protocol.Request {
 		identity, _, _ := strings.Cut(protocol.LongLockPageOf(&pages.Replies[i]).Data, "|")
 		return protocol.Vouch{
 			Identity: identity,
@@ -52,7 +51,7 @@ func skipQuarantine(ctx context.Context, locker *redlock.Locker) error {
 // isMiniredis reports whether the nodes are miniredis, which has no quarantine.
 func isMiniredis(ctx context.Context, group *broadcast.Group) bool {
 	marks, _ := group.Gather(ctx, protocol.Mark{}.Request()) // The caller's next request returns the same error.
-	count := broadcast.Count(marks.Replies, func(r *node.Reply) bool { return errors.Is(r.Err, nodeerror.ErrMiniredis) })
+	count := broadcast.Count(marks.Replies, func(r *protocol.Reply) bool { return errors.Is(r.Err, nodeerror.ErrMiniredis) })
 	return count >= quorum.Majority(group.Size())
 }
 

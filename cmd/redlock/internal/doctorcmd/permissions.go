@@ -119,9 +119,9 @@ func (n *nodeReport) probeScripts(ctx context.Context, client *redis.Client, loc
 	}
 	conn := node.NewClient(goredis.NewInSlot(client, slot, options.Timeout), options)
 	defer conn.Close()
-	ask := func(req node.Request) node.Reply {
-		replies := make(chan node.Reply, 1)
-		conn.Send(req, func(reply node.Reply) { replies <- reply })
+	ask := func(req protocol.Request) protocol.Reply {
+		replies := make(chan protocol.Reply, 1)
+		conn.Send(req, func(reply protocol.Reply) { replies <- reply })
 		return <-replies
 	}
 	if reply := ask(protocol.Inspect{Key: lockKey}.Request()); reply.Err != nil {

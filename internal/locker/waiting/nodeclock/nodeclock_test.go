@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/protocol"
 )
 
 const (
@@ -117,7 +117,7 @@ func TestValidityNeverStartsAfterTheHandoff(t *testing.T) {
 		e := estimatorAfter()
 		var sample Sample
 		for _, p := range test.polls {
-			sample = e.NextSample(local(p.at), sample, local(p.at), &node.Reply{Now: micros(p.nodeTime), Holder: p.holder})
+			sample = e.NextSample(local(p.at), sample, local(p.at), &protocol.Reply{Now: micros(p.nodeTime), Holder: p.holder})
 		}
 		handoff := Handoff{Value: "new", NodeMicros: micros(test.handedAt), TTL: time.Second, IsPermit: test.isPermit, EntryCreated: local(0)}
 		if got := e.ValidFrom(local(300*ms), sample, handoff); !got.Equal(test.want) {
@@ -144,7 +144,7 @@ func TestValidityAllowsForAStepThatRepliesCannotShow(t *testing.T) {
 		e := estimatorAfter()
 		var sample Sample
 		for _, p := range test.polls {
-			sample = e.NextSample(local(p.repliedAt), sample, local(p.start), &node.Reply{Now: micros(p.nodeTime)})
+			sample = e.NextSample(local(p.repliedAt), sample, local(p.start), &protocol.Reply{Now: micros(p.nodeTime)})
 		}
 		handoff := Handoff{Value: "new", NodeMicros: sample.NodeMicros + 1, TTL: time.Second, EntryCreated: local(0)}
 		if got := e.ValidFrom(sample.repliedAt, sample, handoff); !got.Equal(local(test.want)) {

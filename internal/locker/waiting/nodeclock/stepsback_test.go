@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/protocol"
 )
 
 // steppedClock is a node's clock that runs at the true rate, but is set back by these steps, in order.
@@ -70,7 +70,7 @@ func sampleAfterRandomPolls(random *rand.Rand, e *Estimator, clock steppedClock,
 	for _, p := range answered {
 		// Package waiting ignores a reply that arrives after the reply to a later poll.
 		if local(p.start).After(sample.PollStart) {
-			sample = e.NextSample(local(p.repliedAt), sample, local(p.start), &node.Reply{Now: clock.read(p.executedAt)})
+			sample = e.NextSample(local(p.repliedAt), sample, local(p.start), &protocol.Reply{Now: clock.read(p.executedAt)})
 		}
 	}
 	return sample

@@ -3,7 +3,7 @@ package nodeclock
 import (
 	"time"
 
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/protocol"
 )
 
 // Sample pairs the time in a node's latest reply to a poll with the local time of that poll. A lock's validity
@@ -34,7 +34,7 @@ const maxUnprovenSetBack = 500 * time.Millisecond
 
 // NextSample returns the Sample for a node's reply to a poll that started at pollStart. Comparing the
 // reply with the node's previous Sample shows whether the node's clock was set back in between.
-func (e *Estimator) NextSample(now time.Time, previous Sample, pollStart time.Time, reply *node.Reply) Sample {
+func (e *Estimator) NextSample(now time.Time, previous Sample, pollStart time.Time, reply *protocol.Reply) Sample {
 	next := Sample{
 		PollStart:          pollStart,
 		NodeMicros:         reply.Now,

@@ -15,7 +15,6 @@ import (
 
 	"github.com/quorumlock/redlock/internal/locker/waiting/nodeclock"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 )
 
 // AllSlots replaces a slot number when a call is not after one particular slot of a semaphore. That is the case
@@ -36,7 +35,7 @@ type View struct {
 	// HasForeignValue is true if the poll has found a value of another library in the key of the lock.
 	HasForeignValue bool
 	// OtherEntries lists the node's first queue entries, in order, without those of the Locker's own local queues.
-	OtherEntries []node.QueueEntry
+	OtherEntries []protocol.QueueEntry
 	// NextExpiry is the local time at which a held slot may expire, or zero if no slot will.
 	NextExpiry time.Time
 
@@ -48,7 +47,7 @@ type View struct {
 	// offerReceivedAt is the local time at which the node's latest message about a free slot arrived.
 	offerReceivedAt time.Time
 	// offeredTo is the queue entry to which the node last offered a free slot.
-	offeredTo node.QueueEntry
+	offeredTo protocol.QueueEntry
 	// mayHaveUnlistedWriters is true if other Lockers may have writers queued behind offeredTo that OtherEntries
 	// lacks. A poll lists only their first writer, and a later message has shown that this writer has left.
 	mayHaveUnlistedWriters bool
@@ -70,7 +69,7 @@ func (v *View) MayHaveFreeSlot() bool { return v.HasFreeSlot() || len(v.released
 // RecordOffer records a node's message (an offer) that a slot is free for the entry to.
 // nodeMicros is the node's time in the message. The first offer after a poll discards the free slots that the poll
 // found, because other waiters may have taken those slots since.
-func (v *View) RecordOffer(now time.Time, nodeMicros uint64, slot int, to node.QueueEntry) {
+func (v *View) RecordOffer(now time.Time, nodeMicros uint64, slot int, to protocol.QueueEntry) {
 	if v.offerNodeMicros == 0 {
 		v.FreeSlots = nil
 	}
@@ -93,7 +92,7 @@ func (v *View) KeepNewerOffers(previous *View) {
 
 // markOffered records that a slot is free, and that the given entry need not leave it to an earlier waiter. Those
 // have left the queue, cannot use the slot, or have been offered other slots of the semaphore.
-func (v *View) markOffered(slot int, to node.QueueEntry) {
+func (v *View) markOffered(slot int, to protocol.QueueEntry) {
 	index, listed := slices.BinarySearch(v.FreeSlots, slot)
 	if !listed {
 		v.FreeSlots = slices.Insert(v.FreeSlots, index, slot)
@@ -131,14 +130,14 @@ func (v *View) MayHideWriters() bool { return v.mayHaveUnlistedWriters }
 
 // MayHideWriterAheadOf reports whether an unlisted writer may come before the entry. None comes before the entry that the
 // node has offered the lock to.
-func (v *View) MayHideWriterAheadOf(entry node.QueueEntry) bool {
+func (v *View) MayHideWriterAheadOf(entry protocol.QueueEntry) bool {
 	return v.mayHaveUnlistedWriters && v.offeredTo.Before(entry)
 }
 
 // SlotsNeededAhead returns how many slots are needed by the waiters in OtherEntries that are ahead of entry. For a
 // reader's entry, other readers do not count, because readers share the lock. In a queue that has stalled only sets
 // count, because they give way by themselves.
-func (v *View) SlotsNeededAhead(entry node.QueueEntry, isReader, hasStalled bool) (slots int) {
+func (v *View) SlotsNeededAhead(entry protocol.QueueEntry, isReader, hasStalled bool) (slots int) {
 	if !hasStalled && isReader && v.MayHideWriterAheadOf(entry) {
 		return 1
 	}
@@ -161,7 +160,7 @@ func (v *View) SlotsNeededAhead(entry node.QueueEntry, isReader, hasStalled bool
 // An offer lets its entry skip the waiters ahead, but says nothing for the entries behind. Suppose that c, b1 and
 // b2 wait for two free slots, and the node offers one to c and one to b1. The views may list both, from a poll or
 // from two offers to b1. If b2 skipped c as well, it would take the slot that is due to c.
-func (v *View) permitsNeededAhead(entry node.QueueEntry, hasStalled bool) int {
+func (v *View) permitsNeededAhead(entry protocol.QueueEntry, hasStalled bool) int {
 	slots := v.SlotsNeededAhead(entry, false, hasStalled)
 	if !hasStalled && v.offeredTo.Before(entry) {
 		slots += v.slotsOfSkippedWaiters
@@ -170,4 +169,4 @@ func (v *View) permitsNeededAhead(entry node.QueueEntry, hasStalled bool) int {
 }
 
 // slotsNeededBy returns how many slots the waiter with this entry needs.
-func slotsNeededBy(entry node.QueueEntry) int { return max(1, protocol.SetSize(entry.Value())) }
+func slotsNeededBy(entry protocol.QueueEntry) int { return max(1, protocol.SetSize(entry.Value())) }

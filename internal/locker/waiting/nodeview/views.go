@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/locker/waiting/slotlist"
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -64,7 +64,7 @@ func (views Views) CountFreeOrReleasedSlots() int {
 // PermitsNeededAhead returns how many free slots of a semaphore entry must leave to earlier waiters. It asks each
 // node that has a free slot, and returns the smallest number that is enough for a majority of the nodes. So a stale
 // entry on a minority delays nobody. If no majority has a free slot, the result is very large.
-func (views Views) PermitsNeededAhead(entry node.QueueEntry, hasStalled bool) int {
+func (views Views) PermitsNeededAhead(entry protocol.QueueEntry, hasStalled bool) int {
 	needed := make([]int, len(views))
 	for i := range views {
 		needed[i] = math.MaxInt32
@@ -78,7 +78,7 @@ func (views Views) PermitsNeededAhead(entry node.QueueEntry, hasStalled bool) in
 
 // FirstOtherWithFreeSlot returns the earliest of the OtherEntries of the nodes that have a free slot. The result
 // is the zero entry if there is none.
-func (views Views) FirstOtherWithFreeSlot() (first node.QueueEntry) {
+func (views Views) FirstOtherWithFreeSlot() (first protocol.QueueEntry) {
 	for i := range views {
 		v := &views[i]
 		if !v.HasFreeSlot() || len(v.OtherEntries) == 0 {

@@ -8,26 +8,25 @@ import (
 
 	"github.com/quorumlock/redlock/internal/locker/waiting/nodeclock"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 )
 
-func entryOf(locker, rest string, ticket uint64) node.QueueEntry {
+func entryOf(locker, rest string, ticket uint64) protocol.QueueEntry {
 	value := strings.Repeat(locker, protocol.LockerIDLength) + rest
-	return node.QueueEntry{Waiter: protocol.WaiterName(value, time.Second), Ticket: ticket}
+	return protocol.QueueEntry{Waiter: protocol.WaiterName(value, time.Second), Ticket: ticket}
 }
 
-func writer(locker string, ticket uint64) node.QueueEntry { return entryOf(locker, "w", ticket) }
+func writer(locker string, ticket uint64) protocol.QueueEntry { return entryOf(locker, "w", ticket) }
 
-func reader(locker string, ticket uint64) node.QueueEntry {
+func reader(locker string, ticket uint64) protocol.QueueEntry {
 	return entryOf(locker, protocol.ReaderMark, ticket)
 }
 
-func multiLockEntry(size int, ticket uint64) node.QueueEntry {
+func multiLockEntry(size int, ticket uint64) protocol.QueueEntry {
 	return entryOf("s", protocol.WithSetSize("s", size), ticket)
 }
 
 // viewWithFreeSlots returns the view after a poll that has found the lowest slots free, and has listed these waiters.
-func viewWithFreeSlots(free int, listed ...node.QueueEntry) View {
+func viewWithFreeSlots(free int, listed ...protocol.QueueEntry) View {
 	v := View{OtherEntries: listed}
 	for slot := range free {
 		v.FreeSlots = append(v.FreeSlots, slot)

@@ -67,14 +67,14 @@ func (a *adapter) Target() node.Target {
 }
 
 // Send implements [node.Node].
-func (a *adapter) Send(req node.Request, done func(node.Reply)) {
+func (a *adapter) Send(req protocol.Request, done func(protocol.Reply)) {
 	lacksPoll := a.lacksPoll.Load()
 	switch {
-	case req.Op == node.Poll && lacksPoll:
+	case req.Op == protocol.OpPoll && lacksPoll:
 		a.emulatePoll(protocol.PollOf(&req), req.Decided, done)
-	case req.Op == node.Poll && !a.hasPoll.Load():
+	case req.Op == protocol.OpPoll && !a.hasPoll.Load():
 		a.tryPoll(req, done)
-	case req.Op == node.Pass && lacksPoll && !canHandOff(protocol.HandoffOf(&req)):
+	case req.Op == protocol.OpHandoff && lacksPoll && !canHandOff(protocol.HandoffOf(&req)):
 		handoff := protocol.HandoffOf(&req)
 		release := protocol.Release{Key: handoff.Key, Value: handoff.Value, RepeatFor: handoff.RepeatFor}.Request()
 		release.Decided = req.Decided
@@ -86,10 +86,10 @@ func (a *adapter) Send(req node.Request, done func(node.Reply)) {
 
 // tryPoll sends a poll to a node that may have the operation. After a permanent failure, the node is taken to lack Poll
 // only if it answers an Enter or Slots. If that fails too, the cause may be another, such as a wrong password.
-func (a *adapter) tryPoll(req node.Request, done func(node.Reply)) {
+func (a *adapter) tryPoll(req protocol.Request, done func(protocol.Reply)) {
 	poll := protocol.PollOf(&req)
 	decided := req.Decided
-	a.Listener.Send(req, func(reply node.Reply) {
+	a.Listener.Send(req, func(reply protocol.Reply) {
 		if reply.Vote == quorum.Granted {
 			a.hasPoll.Store(true)
 		}
@@ -97,7 +97,7 @@ func (a *adapter) tryPoll(req node.Request, done func(node.Reply)) {
 			done(reply)
 			return
 		}
-		a.Listener.Send(readRequest(poll), func(read node.Reply) {
+		a.Listener.Send(readRequest(poll), func(read protocol.Reply) {
 			protocol.ReplaceIfVoteless(&read)
 			switch {
 			case read.Permanent:
@@ -115,7 +115,7 @@ func (a *adapter) tryPoll(req node.Request, done func(node.Reply)) {
 // isServerFault reports whether an error is about the server behind a node, such as a missing permission. The node has
 // then understood the request. The server might still answer an Enter, which does not ask whether it may vote.
 func isServerFault(err error) bool {
-	return errors.As(err, new(nodeerror.ServerError)) || errors.Is(err, node.ErrConfig) || errors.Is(err, node.ErrReplica)
+	return errors.As(err, new(nodeerror.ServerError)) || errors.Is(err, nodeerror.ErrConfig) || errors.Is(err, nodeerror.ErrReplica)
 }
 
 // canHandOff reports whether a node without Poll can carry out a handoff. Such a node cannot choose the waiter itself,

@@ -10,6 +10,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
@@ -23,19 +24,19 @@ const (
 )
 
 var (
-	unsupported = node.Reply{Vote: quorum.Unknown, Permanent: true, Err: errors.New("unknown operation")}
-	timedOut    = node.Reply{Vote: quorum.Unknown, Sent: true, Err: node.ErrTimeout}
+	unsupported = protocol.Reply{Vote: quorum.Unknown, Permanent: true, Err: errors.New("unknown operation")}
+	timedOut    = protocol.Reply{Vote: quorum.Unknown, Sent: true, Err: nodeerror.ErrTimeout}
 )
 
 // scriptedNode replies synchronously. It looks the reply up by operation, then by value, and otherwise refuses.
 type scriptedNode struct {
 	node.Listener
-	replyByOp    map[node.Op]node.Reply
-	replyByValue map[string]node.Reply
-	requests     []node.Request
+	replyByOp    map[protocol.Op]protocol.Reply
+	replyByValue map[string]protocol.Reply
+	requests     []protocol.Request
 }
 
-func (n *scriptedNode) Send(req node.Request, done func(node.Reply)) {
+func (n *scriptedNode) Send(req protocol.Request, done func(protocol.Reply)) {
 	n.requests = append(n.requests, req)
 	if reply, ok := n.replyByOp[req.Op]; ok {
 		done(reply)
@@ -48,7 +49,7 @@ func (n *scriptedNode) Send(req node.Request, done func(node.Reply)) {
 	done(reply)
 }
 
-func (n *scriptedNode) ops() (ops []node.Op) {
+func (n *scriptedNode) ops() (ops []protocol.Op) {
 	for _, req := range n.requests {
 		ops = append(ops, req.Op)
 	}
@@ -61,48 +62,50 @@ func adapterThatLacksPoll(n *scriptedNode) node.Node {
 	return a
 }
 
-func mustSend(t *testing.T, n node.Node, req node.Request) node.Reply {
+func mustSend(t *testing.T, n node.Node, req protocol.Request) protocol.Reply {
 	t.Helper()
-	var replies []node.Reply
-	n.Send(req, func(reply node.Reply) { replies = append(replies, reply) })
+	var replies []protocol.Reply
+	n.Send(req, func(reply protocol.Reply) { replies = append(replies, reply) })
 	if len(replies) != 1 {
 		t.Fatalf("got %d replies", len(replies))
 	}
 	return replies[0]
 }
 
-func stored(value string, ticket uint64) node.QueueEntry {
-	return node.QueueEntry{Waiter: protocol.WaiterName(value, 8*time.Second), Ticket: ticket, Live: time.Second}
+func stored(value string, ticket uint64) protocol.QueueEntry {
+	return protocol.QueueEntry{Waiter: protocol.WaiterName(value, 8*time.Second), Ticket: ticket, Live: time.Second}
 }
 
-func removed(value string) node.QueueEntry { return node.QueueEntry{Waiter: stored(value, 0).Waiter} }
+func removed(value string) protocol.QueueEntry {
+	return protocol.QueueEntry{Waiter: stored(value, 0).Waiter}
+}
 
-func pollOf(slots int, entries ...node.QueueEntry) node.Request {
+func pollOf(slots int, entries ...protocol.QueueEntry) protocol.Request {
 	return protocol.Poll{Key: "k", SlotCount: slots, LockerID: lockerID, Entries: entries}.Request()
 }
 
 func TestOnlyANodeThatLacksPollIsAdapted(t *testing.T) {
-	failure := func(err error) node.Reply {
-		return node.Reply{Vote: quorum.Unknown, Permanent: true, Err: fmt.Errorf("wrapped: %w", err)}
+	failure := func(err error) protocol.Reply {
+		return protocol.Reply{Vote: quorum.Unknown, Permanent: true, Err: fmt.Errorf("wrapped: %w", err)}
 	}
-	granted := node.Reply{Vote: quorum.Granted}
-	refused := node.Reply{Vote: quorum.Refused}
+	granted := protocol.Reply{Vote: quorum.Granted}
+	refused := protocol.Reply{Vote: quorum.Refused}
 	for title, c := range map[string]struct {
-		poll, enter node.Reply
+		poll, enter protocol.Reply
 		wantErr     error
 		wantAdapted bool
 	}{
 		"lacks Poll":                      {unsupported, refused, nil, true},
 		"has Poll":                        {granted, refused, nil, false},
-		"lacks both":                      {unsupported, failure(node.ErrClosed), unsupported.Err, false},
-		"lacks Poll, and Enter times out": {unsupported, timedOut, node.ErrTimeout, false},
-		"one poll times out":              {timedOut, refused, node.ErrTimeout, false},
+		"lacks both":                      {unsupported, failure(nodeerror.ErrClosed), unsupported.Err, false},
+		"lacks Poll, and Enter times out": {unsupported, timedOut, nodeerror.ErrTimeout, false},
+		"one poll times out":              {timedOut, refused, nodeerror.ErrTimeout, false},
 		"gets an error from Redis":        {failure(redis.ErrCrossSlot), refused, redis.ErrCrossSlot, false},
-		"is misconfigured":                {failure(node.ErrClientConfig), refused, node.ErrConfig, false},
-		"is a replica":                    {failure(node.ErrReplica), refused, node.ErrReplica, false},
+		"is misconfigured":                {failure(nodeerror.ErrClientConfig), refused, nodeerror.ErrConfig, false},
+		"is a replica":                    {failure(nodeerror.ErrReplica), refused, nodeerror.ErrReplica, false},
 	} {
 		t.Run(title, func(t *testing.T) {
-			n := &scriptedNode{replyByOp: map[node.Op]node.Reply{node.Poll: c.poll, node.Enter: c.enter}}
+			n := &scriptedNode{replyByOp: map[protocol.Op]protocol.Reply{protocol.OpPoll: c.poll, protocol.OpEnter: c.enter}}
 			wrapped := Wrap(n)
 			reply := mustSend(t, wrapped, pollOf(0, stored(writer, 5)))
 			if !errors.Is(reply.Err, c.wantErr) || AnyLacksPoll([]node.Node{n, wrapped}) != c.wantAdapted {
@@ -110,7 +113,7 @@ func TestOnlyANodeThatLacksPollIsAdapted(t *testing.T) {
 			}
 			n.requests = nil
 			mustSend(t, wrapped, pollOf(0, stored(writer, 5)))
-			if slices.Contains(n.ops(), node.Poll) == c.wantAdapted {
+			if slices.Contains(n.ops(), protocol.OpPoll) == c.wantAdapted {
 				t.Errorf("the second poll was sent as %v", n.ops())
 			}
 		})
@@ -118,12 +121,12 @@ func TestOnlyANodeThatLacksPollIsAdapted(t *testing.T) {
 }
 
 func TestNodeThatHasAnsweredAPollIsNeverAdapted(t *testing.T) {
-	n := &scriptedNode{replyByOp: map[node.Op]node.Reply{node.Poll: {Vote: quorum.Granted}}}
+	n := &scriptedNode{replyByOp: map[protocol.Op]protocol.Reply{protocol.OpPoll: {Vote: quorum.Granted}}}
 	wrapped := Wrap(n)
 	mustSend(t, wrapped, pollOf(0))
-	n.replyByOp[node.Poll] = node.Reply{Vote: quorum.Unknown, Permanent: true, Err: errors.New("a key of another type")}
+	n.replyByOp[protocol.OpPoll] = protocol.Reply{Vote: quorum.Unknown, Permanent: true, Err: errors.New("a key of another type")}
 	reply := mustSend(t, wrapped, pollOf(0))
-	if !reply.Permanent || !slices.Equal(n.ops(), []node.Op{node.Poll, node.Poll}) {
+	if !reply.Permanent || !slices.Equal(n.ops(), []protocol.Op{protocol.OpPoll, protocol.OpPoll}) {
 		t.Errorf("got %+v after %v", reply, n.ops())
 	}
 }
@@ -154,17 +157,17 @@ func TestAdapterKeepsTheNameThatBreaksTies(t *testing.T) {
 // Removals go first, followed by the stored entries in ticket order. A slot count of 0 means a plain lock.
 func TestPollIsTranslatedToLeaveAndEnterRequests(t *testing.T) {
 	const ttl = 8 * time.Second
-	entries := []node.QueueEntry{stored("late", 9), stored("early", 5), removed("gone")}
-	for slots, want := range map[int][]node.Request{
+	entries := []protocol.QueueEntry{stored("late", 9), stored("early", 5), removed("gone")}
+	for slots, want := range map[int][]protocol.Request{
 		0: {
-			{Op: node.Leave, Key: "k", Value: "gone", TTL: ttl, Held: true},
-			{Op: node.Enter, Key: "k", Value: "early", TTL: ttl, Token: 5, Live: time.Second},
-			{Op: node.Enter, Key: "k", Value: "late", TTL: ttl, Token: 9, Live: time.Second},
+			{Op: protocol.OpLeave, Key: "k", Value: "gone", TTL: ttl, Held: true},
+			{Op: protocol.OpEnter, Key: "k", Value: "early", TTL: ttl, Token: 5, Live: time.Second},
+			{Op: protocol.OpEnter, Key: "k", Value: "late", TTL: ttl, Token: 9, Live: time.Second},
 		},
 		3: {
-			{Op: node.LeaveSlots, Key: "k", Slots: 3, Value: "gone", TTL: ttl},
-			{Op: node.Slots, Key: "k", Slots: 3, Value: "early", TTL: ttl, Token: 5, Live: time.Second},
-			{Op: node.Slots, Key: "k", Slots: 3, Value: "late", TTL: ttl, Token: 9, Live: time.Second},
+			{Op: protocol.OpLeaveSlots, Key: "k", Slots: 3, Value: "gone", TTL: ttl},
+			{Op: protocol.OpSlots, Key: "k", Slots: 3, Value: "early", TTL: ttl, Token: 5, Live: time.Second},
+			{Op: protocol.OpSlots, Key: "k", Slots: 3, Value: "late", TTL: ttl, Token: 9, Live: time.Second},
 		},
 	} {
 		n := new(scriptedNode)
@@ -178,12 +181,12 @@ func TestPollIsTranslatedToLeaveAndEnterRequests(t *testing.T) {
 // A node without Poll says only whether an entry is first, so the adapter adds stand-in entries for the unknown waiters
 // ahead. The replies are keyed by the value of the entry.
 func TestPollReplyIsAssembledFromEntryReplies(t *testing.T) {
-	others := func(ticket uint64, count int) []node.QueueEntry {
-		return slices.Repeat([]node.QueueEntry{{Waiter: unknownWaiter, Ticket: ticket}}, count)
+	others := func(ticket uint64, count int) []protocol.QueueEntry {
+		return slices.Repeat([]protocol.QueueEntry{{Waiter: unknownWaiter, Ticket: ticket}}, count)
 	}
-	type replies = map[string]node.Reply
+	type replies = map[string]protocol.Reply
 	for title, c := range map[string]struct {
-		poll    node.Request
+		poll    protocol.Request
 		replies replies
 		want    protocol.PollReply
 	}{
@@ -201,7 +204,7 @@ func TestPollReplyIsAssembledFromEntryReplies(t *testing.T) {
 		},
 		"handed off to an entry that leaves": {
 			pollOf(0, removed(writer)), replies{probe: {Holder: writer}},
-			protocol.PollReply{Holder: writer, Grants: []node.Entry{{Key: "k", Value: writer}}, OtherEntries: others(0, 1)},
+			protocol.PollReply{Holder: writer, Grants: []protocol.Entry{{Key: "k", Value: writer}}, OtherEntries: others(0, 1)},
 		},
 		"others may need every permit": {
 			pollOf(3, stored("a", 5), stored("b", 9)), replies{"a": {First: true, Free: []int{0, 2}}},
@@ -224,9 +227,9 @@ func TestWatcherIsPolledForAndNotStored(t *testing.T) {
 	for left, want := range map[time.Duration]time.Duration{
 		0: 0, time.Millisecond: time.Millisecond, time.Minute: watcherPollInterval, neverExpires: watcherPollInterval,
 	} {
-		n := &scriptedNode{replyByValue: map[string]node.Reply{probe: {Holder: "h", Left: left}}}
+		n := &scriptedNode{replyByValue: map[string]protocol.Reply{probe: {Holder: "h", Left: left}}}
 		reply := mustSend(t, adapterThatLacksPoll(n), pollOf(0, watcher))
-		if reply.Left != want || !slices.Equal(n.ops(), []node.Op{node.Leave, node.Enter}) || n.requests[1].Token != 0 {
+		if reply.Left != want || !slices.Equal(n.ops(), []protocol.Op{protocol.OpLeave, protocol.OpEnter}) || n.requests[1].Token != 0 {
 			t.Errorf("with %v left: sent %+v, and got %+v", left, n.requests, reply)
 		}
 	}
@@ -234,7 +237,7 @@ func TestWatcherIsPolledForAndNotStored(t *testing.T) {
 
 func TestPollFailsIfOneOfItsRequestsDoes(t *testing.T) {
 	for _, value := range []string{"gone", "a", "b"} {
-		n := &scriptedNode{replyByValue: map[string]node.Reply{value: timedOut}}
+		n := &scriptedNode{replyByValue: map[string]protocol.Reply{value: timedOut}}
 		reply := mustSend(t, adapterThatLacksPoll(n), pollOf(0, removed("gone"), stored("a", 5), stored("b", 9)))
 		if !reflect.DeepEqual(reply, timedOut) {
 			t.Errorf("without an answer for %q: %+v", value, reply)
@@ -245,9 +248,9 @@ func TestPollFailsIfOneOfItsRequestsDoes(t *testing.T) {
 // A node without Poll cannot list its queue. Unless a writer holds the lock, the adapter adds and removes a temporary
 // entry to learn whether others wait.
 func TestPollWithoutEntriesProbesTheQueue(t *testing.T) {
-	probing := []node.Op{node.Enter, node.Enter, node.Leave}
-	for holder, want := range map[string][]node.Op{"": probing, protocol.ReadersMarker: probing, "a writer": {node.Enter}} {
-		n := &scriptedNode{replyByValue: map[string]node.Reply{probe: {Holder: holder, Now: 7}}}
+	probing := []protocol.Op{protocol.OpEnter, protocol.OpEnter, protocol.OpLeave}
+	for holder, want := range map[string][]protocol.Op{"": probing, protocol.ReadersMarker: probing, "a writer": {protocol.OpEnter}} {
+		n := &scriptedNode{replyByValue: map[string]protocol.Reply{probe: {Holder: holder, Now: 7}}}
 		reply := mustSend(t, adapterThatLacksPoll(n), pollOf(0))
 		if !slices.Equal(n.ops(), want) || len(reply.QueueEntries) != 1 {
 			t.Errorf("with the holder %q: sent %v, and got %+v", holder, n.ops(), reply)
@@ -261,12 +264,12 @@ func TestUnsupportedHandoffBecomesARelease(t *testing.T) {
 	for title, c := range map[string]struct {
 		successor string
 		slots     int
-		want      node.Op
+		want      protocol.Op
 	}{
-		"to a named waiter":   {named, 0, node.Pass},
-		"to the first waiter": {"", 0, node.Release},
-		"to a multi-lock":     {set, 0, node.Release},
-		"of a permit":         {named, 3, node.Release},
+		"to a named waiter":   {named, 0, protocol.OpHandoff},
+		"to the first waiter": {"", 0, protocol.OpRelease},
+		"to a multi-lock":     {set, 0, protocol.OpRelease},
+		"of a permit":         {named, 3, protocol.OpRelease},
 	} {
 		n := new(scriptedNode)
 		handoff := protocol.Handoff{Key: "k", Value: "v", RepeatFor: time.Minute, Successor: c.successor, SlotCount: c.slots}.Request()
@@ -275,7 +278,7 @@ func TestUnsupportedHandoffBecomesARelease(t *testing.T) {
 			t.Errorf("%s: sent %+v", title, got)
 		}
 		mustSend(t, Wrap(n), handoff)
-		if got := n.requests[1].Op; got != node.Pass {
+		if got := n.requests[1].Op; got != protocol.OpHandoff {
 			t.Errorf("%s: a node that may have Poll got a %v", title, got)
 		}
 	}
@@ -284,7 +287,7 @@ func TestUnsupportedHandoffBecomesARelease(t *testing.T) {
 // A probe is a temporary queue entry that shows whether others wait. It must not delay a real waiter.
 func TestProbeQueuesLastAndExpiresImmediately(t *testing.T) {
 	const now = 7
-	n := &scriptedNode{replyByValue: map[string]node.Reply{probe: {Now: now}}}
+	n := &scriptedNode{replyByValue: map[string]protocol.Reply{probe: {Now: now}}}
 	mustSend(t, adapterThatLacksPoll(n), pollOf(0))
 	if enter := protocol.EnterOf(&n.requests[1]); enter.Ticket < now+uint64(time.Hour.Microseconds()) || enter.EntryLifetime != time.Millisecond {
 		t.Errorf("sent %+v", enter)
@@ -294,7 +297,7 @@ func TestProbeQueuesLastAndExpiresImmediately(t *testing.T) {
 // The channel lets a slow node skip a request that the other nodes have already decided.
 func TestTranslatedRequestsKeepTheDecidedChannel(t *testing.T) {
 	decided := make(chan struct{})
-	for _, req := range []node.Request{pollOf(0, stored(writer, 5)), protocol.Handoff{Key: "k", Value: "v"}.Request()} {
+	for _, req := range []protocol.Request{pollOf(0, stored(writer, 5)), protocol.Handoff{Key: "k", Value: "v"}.Request()} {
 		n := new(scriptedNode)
 		req.Decided = decided
 		mustSend(t, adapterThatLacksPoll(n), req)

@@ -32,9 +32,9 @@ type nodeWithoutPoll struct {
 	lacksEnter bool
 }
 
-func (n nodeWithoutPoll) Send(req node.Request, done func(node.Reply)) {
-	if req.Op == node.Poll || req.Op == node.Enter && n.lacksEnter {
-		done(node.Reply{Vote: quorum.Unknown, Permanent: true, Err: errors.New("unknown operation")})
+func (n nodeWithoutPoll) Send(req protocol.Request, done func(protocol.Reply)) {
+	if req.Op == protocol.OpPoll || req.Op == protocol.OpEnter && n.lacksEnter {
+		done(protocol.Reply{Vote: quorum.Unknown, Permanent: true, Err: errors.New("unknown operation")})
 		return
 	}
 	if req.Token >= protocol.WatcherTicketOffset {
@@ -71,7 +71,7 @@ func runWithNodesLackingPoll(t *testing.T, oldNodeCounts []int, test func(*fleet
 
 func (f *fleet) newNodes() (nodes []node.Node) {
 	for i, client := range f.servers.Clients() {
-		n := node.New(client, node.Options{Timeout: 250 * ms, Rules: node.Rules{Fencing: true, N: 3}})
+		n := node.New(client, node.Options{Timeout: 250 * ms, Rules: protocol.Rules{Fencing: true, N: 3}})
 		f.Cleanup(n.Close)
 		if i < f.oldNodes {
 			nodes = append(nodes, nodeWithoutPoll{Listener: n, lacksEnter: f.lacksEnter})
@@ -162,12 +162,12 @@ func TestFairCallLeavesAFreeLockToAnEarlierWaiter(t *testing.T) {
 		const lifetime = 500 * ms
 		const earlierID = "OtherLocker"
 		began := time.Now()
-		earlier := node.Request{Op: node.Enter, Key: "a", Value: earlierID, TTL: time.Second, Token: 1, Live: lifetime}
+		earlier := protocol.Request{Op: protocol.OpEnter, Key: "a", Value: earlierID, TTL: time.Second, Token: 1, Live: lifetime}
 		for _, n := range f.newNodes() {
 			// A node drops the entries of a Locker that is not subscribed.
-			stop, _ := n.(node.Listener).Listen(earlierID, func(node.Message) {}, func(bool) {})
+			stop, _ := n.(node.Listener).Listen(earlierID, func(protocol.Message) {}, func(bool) {})
 			defer stop()
-			n.Send(earlier, func(node.Reply) {})
+			n.Send(earlier, func(protocol.Reply) {})
 		}
 		time.Sleep(50 * ms)
 		_, err := f.newLocker().Lock(f.Context(), "a", redlock.Fair())

@@ -11,8 +11,8 @@ import (
 // zeroListener rejects polls, and answers all else with the zero Reply.
 type zeroListener struct{ node.Listener }
 
-func (zeroListener) Send(req node.Request, done func(node.Reply)) {
-	done(node.Reply{Permanent: req.Op == node.Poll})
+func (zeroListener) Send(req protocol.Request, done func(protocol.Reply)) {
+	done(protocol.Reply{Permanent: req.Op == protocol.OpPoll})
 }
 
 func TestZeroReplyMakesNoPollSucceed(t *testing.T) {
@@ -20,7 +20,7 @@ func TestZeroReplyMakesNoPollSucceed(t *testing.T) {
 		a := &adapter{Listener: zeroListener{}}
 		a.lacksPoll.Store(lacksPoll)
 		var vote quorum.Vote
-		a.Send(protocol.Poll{Key: "k"}.Request(), func(reply node.Reply) { vote = reply.Vote })
+		a.Send(protocol.Poll{Key: "k"}.Request(), func(reply protocol.Reply) { vote = reply.Vote })
 		if vote != quorum.Unknown || a.lacksPoll.Load() != lacksPoll {
 			t.Errorf("the vote is %v, and lacksPoll has gone from %t to %t", vote, lacksPoll, a.lacksPoll.Load())
 		}
