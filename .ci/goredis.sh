@@ -3,7 +3,7 @@
 go_redis=github.com/redis/go-redis/v9
 
 # These packages depend on how go-redis behaves, or have tests with the build tag newestgoredis.
-go_redis_packages=(./internal/redis/{goredis/...,address,cluster,transport} ./internal/test/hooks ./node)
+go_redis_packages=(./internal/redis/{goredis/...,address,cluster,redisnode,transport} ./internal/test/hooks)
 
 # with_newest_go_redis runs a command in the bench module's workspace, which requires a recent go-redis.
 # A copy of go.mod would not work, because staticcheck fails with -modfile.

@@ -100,7 +100,7 @@ go_test_on() {
 # test_library_on tests the scripts, the transport and the whole stack. The longest package is named first, so that
 # it starts first.
 test_library_on() {
-	go_test_on "$1" ./internal/test/acceptance ./internal/redis/{transport/...,wire,goredis/...} . ./node
+	go_test_on "$1" ./internal/test/acceptance ./internal/redis/{transport/...,wire,goredis/...,redisnode} .
 }
 
 # test_briefly_on runs the library's tests in parallel with the cluster tests, which mostly wait.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/quorumlock/redlock/fence"
 	"github.com/quorumlock/redlock/groups"
+	"github.com/quorumlock/redlock/internal/test/fakenode"
 	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/leader"
 	"github.com/quorumlock/redlock/multilock"
@@ -130,7 +131,6 @@ func TestLimitsOfNodeLists(t *testing.T) {
 		{nodes, "1 to 1,000", 1000, func(n int) error { return errorOf(groups.Open(repeat("invalid", n))) }},
 		{nodes, "1 to 1,000", 1000, func(n int) error { return errorOf(redlock.New(make([]redis.UniversalClient, n))) }},
 		{nodes, "1 to 1,000", 1000, func(n int) error { return errorOf(redlock.NewClients(make([]node.Client, n))) }},
-		{nodes, "1 to 1,000", 1000, func(n int) error { return errorOf(redlock.NewNodes(make([]node.Node, n))) }},
 		{nodes, "1 to 1,000", 1000, func(n int) error {
 			return open(append(repeat("redis+cluster://h?voters=100", 9), repeat("redis://h", n-900)...)...)
 		}},
@@ -174,7 +174,7 @@ func TestLimitsOfLargeCalls(t *testing.T) {
 
 	var members []multilock.Member
 	for range 1001 {
-		other, err := redlock.NewNodes([]node.Node{unusedNode{}})
+		other, err := redlock.NewClients(fakenode.Clients(unusedNode{}))
 		require.NoError(t, err)
 		defer other.Close()
 		members = append(members, multilock.On(other, ""))
@@ -186,7 +186,7 @@ func TestLimitsOfLargeCalls(t *testing.T) {
 }
 
 // unusedNode is the node of a Locker that sends no requests.
-type unusedNode struct{ node.Node }
+type unusedNode struct{ fakenode.Sender }
 
 func (unusedNode) Addr() string { return "unused" }
 

@@ -132,8 +132,6 @@ func (g *Groups) add(locker *redlock.Locker, wanted settings.Group) error {
 		return errs.Because(errs.ErrConfig, "the Locker was created without the inGroup option: pass it to the constructor")
 	case got.Keys.Prefix != g.keys.Prefix:
 		return errs.Because(errs.ErrConfig, "the Locker's key prefix differs from that of group 0: use the same prefix for all groups")
-	case wanted.Count > 1 && len(nodes.OwnedNodes) == 0:
-		return errs.Because(errs.ErrConfig, "nodes passed to NewNodes cannot store the number of groups: use NewClients")
 	}
 	return nil
 }

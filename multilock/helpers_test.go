@@ -13,13 +13,13 @@ import (
 
 	"github.com/redis/go-redis/v9/logging"
 
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/redis/wire"
 	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/multilock"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 
-	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/internal/redis/wire"
 	_ "github.com/quorumlock/redlock/internal/test/racecrash" // prevents synctest crashes under -race
 )
 

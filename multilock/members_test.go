@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/test/fakenode"
 	"github.com/quorumlock/redlock/quorum"
 	"github.com/quorumlock/redlock/redlock"
 )
@@ -34,7 +34,7 @@ func TestUnlockRacesWithMemberLoss(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var lost, released atomic.Int64
-			locker, err := redlock.NewNodes([]node.Node{grantingNode{}}, redlock.WithObserver(func(_ context.Context, e redlock.Event) {
+			locker, err := redlock.NewClients(fakenode.Clients(grantingNode{}), redlock.WithObserver(func(_ context.Context, e redlock.Event) {
 				switch e.Kind {
 				case redlock.LockLost:
 					lost.Add(1)
@@ -65,7 +65,7 @@ func TestUnlockRacesWithMemberLoss(t *testing.T) {
 // The test reproduces that window by removing the OnCancel callbacks.
 func TestErrDetectsReleasedMemberBeforeNotification(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		locker, err := redlock.NewNodes([]node.Node{grantingNode{}})
+		locker, err := redlock.NewClients(fakenode.Clients(grantingNode{}))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -52,8 +52,7 @@ func New(locker *redlock.Locker, names ...string) *Set {
 //
 // The same name can be used with more than one Locker, provided that the Lockers have different nodes. If they have the
 // same nodes, the members refer to the same lock, which cannot be acquired twice, so Lock and TryLock return ErrConfig.
-// This conflict is not detected for Lockers that were created by [redlock.NewNodes] or have not yet connected to their
-// nodes.
+// This conflict is not detected for Lockers that have not yet connected to their nodes.
 func Join(members ...Member) *Set {
 	s := &Set{}
 	for _, m := range members {

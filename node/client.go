@@ -13,13 +13,11 @@ import (
 	"github.com/quorumlock/redlock/internal/redis/wire"
 )
 
-// Client adapts a Redis client library for use by a [Redis] node. It sends batches of commands, reads their replies,
-// and subscribes to channels. [New] creates a Client from a go-redis client, and [NewClient] accepts any other
-// implementation. All methods must be safe for concurrent use.
+// Client adapts a Redis client library for use by a Locker. It sends batches of commands to one master, reads their
+// replies, and subscribes to channels. All methods must be safe for concurrent use.
 //
-// A Client must match every result to the correct command; otherwise a lock can be granted to two holders. The node
-// verifies this for go-redis and for the rueidis and valkey modules. It does not verify custom implementations,
-// including wrappers around the provided Clients.
+// A Client must return what the server has replied. Each script echoes a random number from its command, and the Locker
+// ignores a result that lacks the right number, so a reply that was given to the wrong command cannot grant a lock.
 type Client interface {
 	// Target describes the server that the client connects to.
 	Target() Target

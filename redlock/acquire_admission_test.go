@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/fakenode"
 	"github.com/quorumlock/redlock/internal/test/holders"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/multilock"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 )
 
@@ -231,7 +231,7 @@ func TestManyConcurrentForceUnlocks(t *testing.T) {
 
 // serialNode takes a millisecond for each request, one after the other. So it can renew 3,300 locks at the default TTL.
 type serialNode struct {
-	node.Node
+	fakenode.Sender
 	mu        sync.Mutex
 	busyUntil time.Time
 }
@@ -241,13 +241,13 @@ func (n *serialNode) Send(req protocol.Request, done func(protocol.Reply)) {
 	defer n.mu.Unlock()
 	delay := max(time.Until(n.busyUntil), 0) + ms
 	n.busyUntil = time.Now().Add(delay)
-	time.AfterFunc(delay, func() { n.Node.Send(req, done) })
+	time.AfterFunc(delay, func() { n.Sender.Send(req, done) })
 }
 
 // newOverloadedClient returns a client on slow nodes, after 1,000 goroutines have kept acquiring locks for the given
 // time.
 func (c *client) newOverloadedClient(during time.Duration, opts ...redlock.Option) *client {
-	slow := c.withWrappedLinks(func(_ int, n *link) node.Node { return &serialNode{Node: n.backend} }, opts...)
+	slow := c.withWrappedLinks(func(_ int, n *link) fakenode.Sender { return &serialNode{Sender: n.backend} }, opts...)
 	ctx := c.ctxWithTimeout(during)
 	var names atomic.Int64
 	var callers sync.WaitGroup
@@ -327,7 +327,7 @@ func TestOverload(t *testing.T) {
 		}
 	})
 	modelNodes(1).subtest(t, "a short lock survives among renewals that each need a request", func(f *client) {
-		c := f.withWrappedLinks(func(_ int, n *link) node.Node { return &serialNode{Node: n.backend} })
+		c := f.withWrappedLinks(func(_ int, n *link) fakenode.Sender { return &serialNode{Sender: n.backend} })
 		c.mustLock(c.TryLock(background, "short", redlock.TTL(600*ms)))
 		for i := 0; ; i++ {
 			lock, err := c.TryLock(background, fmt.Sprint("name", i), redlock.TTL(defaultTTL-time.Duration(i*37%1000)*ms))

@@ -6,13 +6,10 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 )
 
@@ -263,36 +260,4 @@ func TestWriteBackCancelled(t *testing.T) {
 			})
 		}
 	}
-}
-
-// zeroNode answers every request with the zero Reply.
-type zeroNode struct{ releases atomic.Int32 }
-
-func (*zeroNode) Addr() string { return "zero" }
-
-func (n *zeroNode) Send(req protocol.Request, done func(protocol.Reply)) {
-	if req.Op == protocol.OpRelease {
-		n.releases.Add(1)
-	}
-	done(protocol.Reply{})
-}
-
-func TestZeroReplyIsAnUnknownVote(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := new(zeroNode)
-		locker, err := redlock.NewNodes([]node.Node{n})
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer locker.Close()
-		if _, err := locker.TryLock(background, "name"); !errors.Is(err, redlock.ErrNoQuorum) {
-			t.Errorf("TryLock: got %v, want ErrNoQuorum", err)
-		}
-		if n.releases.Load() == 0 {
-			t.Error("the node may have the value, but got no release")
-		}
-		if err := locker.Bootstrap(background); !errors.Is(err, redlock.ErrNoQuorum) {
-			t.Errorf("Bootstrap: got %v, want ErrNoQuorum", err)
-		}
-	})
 }

@@ -160,15 +160,16 @@ func TestOneOfTenConcurrentTryLocksWins(t *testing.T) {
 		random := newLockedRand(1)
 		var clients []*client
 		for i := range 10 {
-			c := f.newClient(withoutObserver)
+			opts := []redlock.Option{withoutObserver}
+			if i%2 == 1 && variant == "other names" {
+				opts = append(opts, redlock.WithNodeNames("a", "b", "c", "d", "e"))
+			}
+			c := f.newClient(opts...)
 			c.setLinks(func(state *linkState) {
 				state.delayFor = func(protocol.Request) (requestDelay, replyDelay time.Duration) {
 					return 8*ms + random.upTo(4*ms), 8*ms + random.upTo(4*ms)
 				}
 			})
-			for j := 0; j < 5 && i%2 == 1 && variant == "other names"; j++ {
-				c.links[j].name = "abcde"[j : j+1]
-			}
 			clients = append(clients, c)
 		}
 		for range 100 {

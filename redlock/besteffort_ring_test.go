@@ -15,8 +15,9 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/internal/nodeapi"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/redis/redisnode"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -188,7 +189,7 @@ func TestReplacedShardDoesNotStayDown(t *testing.T) {
 
 func TestFlushRepeatsTheReleasesOfAShard(t *testing.T) {
 	onTwoShards(t, func(t *testing.T, s *ringFixture) {
-		n := node.New(s.ring, node.Options{Timeout: time.Second, Rules: protocol.Rules{BestEffort: true}})
+		n := redisnode.New(s.ring, nodeapi.Options{Timeout: time.Second, Rules: protocol.Rules{BestEffort: true}})
 		defer n.Close()
 		s.a.Cut()
 		replied := make(chan protocol.Reply, 1)

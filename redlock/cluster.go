@@ -13,10 +13,10 @@ import (
 	"github.com/quorumlock/redlock/internal/limits"
 	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/internal/locker/settings"
+	"github.com/quorumlock/redlock/internal/nodeapi"
 	"github.com/quorumlock/redlock/internal/redis/cluster"
-	"github.com/quorumlock/redlock/internal/redis/goredis"
 	"github.com/quorumlock/redlock/internal/redis/goredis/userclient"
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/redis/redisnode"
 )
 
 // ClusterOptions configures how [NewCluster] uses a Redis Cluster. The zero value is suitable for most clusters.
@@ -84,9 +84,8 @@ func newOnWholeCluster(client redis.UniversalClient, clusterOptions ClusterOptio
 	if err := review.checkNode(client); err != nil {
 		return nil, errs.Config([]error{err})
 	}
-	l, err := newLocker(s, 1, func(_ int, options node.Options) (*node.Redis, node.Node) {
-		n := node.New(client, options)
-		return n, n
+	l, err := newLocker(s, 1, func(_ int, options nodeapi.Options) nodeapi.Node {
+		return redisnode.New(client, options)
 	})
 	return review.logWarnings(l, err)
 }
@@ -109,9 +108,9 @@ func newWithVoters(client *redis.ClusterClient, clusterOptions ClusterOptions, s
 		return nil, errs.Config([]error{err})
 	}
 	servers := cluster.FromOptions(client.Options(), s.NodeTimeout, s.SkipsHooks)
-	l, err := newLockerWithOwnClients(s, len(voters), func(i int, options node.Options) (*node.Redis, io.Closer) {
+	l, err := newLockerWithOwnClients(s, len(voters), func(i int, options nodeapi.Options) (nodeapi.Node, io.Closer) {
 		slotClient, slot := servers.NewVoter(voters[i])
-		return node.NewClient(goredis.NewInSlot(slotClient.Client, slot, s.NodeTimeout), options), slotClient
+		return redisnode.InSlot(slotClient.Client, slot, options), slotClient
 	})
 	return review.logWarnings(l, err)
 }

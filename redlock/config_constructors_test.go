@@ -65,8 +65,6 @@ func TestEveryConstructorReportsAllProblems(t *testing.T) {
 		redlock.NewClients([]node.Client{newModelServer(0), nil, (*modelServer)(nil)}, badTTL, twoNames))
 	assertConfigError("node 1: the client is nil",
 		"2 node names for 1")(redlock.New([]redis.UniversalClient{nil}, badTTL, twoNames))
-	assertConfigError("node 2 is nil", "not: node 1",
-		"WithNodeNames cannot be used")(redlock.NewNodes([]node.Node{newModelServer(0), nil}, badTTL, twoNames))
 	assertConfigError("-1 voters", "not: node names")(redlock.NewCluster(cluster, redlock.ClusterOptions{Voters: -1}, badTTL,
 		twoNames))
 	assertConfigError("2 node names for 3",
@@ -77,24 +75,6 @@ func TestEveryConstructorReportsAllProblems(t *testing.T) {
 	assertConfigError("no Addrs", "2 node names for 1")(redlock.NewCluster(empty, redlock.ClusterOptions{}, badTTL, twoNames,
 		redlock.WithBestEffort()))
 	assertConfigError("2 node names for 1")(redlock.NewUniversal(sentinel, badTTL, twoNames))
-}
-
-// selfWrappingClient makes its own node, as the clients of a simulation do.
-type selfWrappingClient struct{ *modelServer }
-
-func (c selfWrappingClient) NewNode(options node.Options) (owned *node.Redis, used node.Node) {
-	options.Name = "its own"
-	owned = node.NewClient(c.modelServer, options)
-	return owned, owned
-}
-
-// NewClients must use the client's NewNode method, which here names the node "its own".
-func TestClientMayMakeItsOwnNode(t *testing.T) {
-	modelNodes(1).run(t, func(f *client) {
-		c := &client{fleet: f.fleet}
-		c.mustOpen(redlock.NewClients([]node.Client{selfWrappingClient{f.models[0]}}, c.withEventRecorder(nil)...))
-		c.assertEqual("node", c.lastEvent(redlock.NodeAdded).Node, "its own")
-	})
 }
 
 func TestNewUniversalRefusals(t *testing.T) {

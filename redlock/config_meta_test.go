@@ -51,7 +51,7 @@ func TestMetaAndLeaderIdentityOverrideWithMeta(t *testing.T) {
 
 func TestWithMetaIsLimited(t *testing.T) {
 	modelNodes(1, redlock.WithMeta(strings.Repeat("m", 1024))).run(t, func(c *client) {
-		_, err := redlock.NewNodes(c.nodes(), redlock.WithMeta(strings.Repeat("m", 1025)))
+		_, err := redlock.NewClients(c.modelClients(), redlock.WithMeta(strings.Repeat("m", 1025)))
 		c.assertConfigError(err, "WithMeta is too long")
 	})
 }

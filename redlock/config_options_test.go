@@ -15,7 +15,7 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// NewNodes, Open and New reject invalid options. The keys of the table are the expected error texts.
+// NewClients, Open and New reject invalid options. The keys of the table are the expected error texts.
 func TestOptions(t *testing.T) {
 	c := modelNodes(1).build(t)
 	own := redis.NewClient(&redis.Options{Addr: "127.0.0.1:1"})
@@ -36,7 +36,7 @@ func TestOptions(t *testing.T) {
 		"twice the node timeout": {redlock.WithNodeTimeout(4949 * ms), redlock.WithTTL(22 * ms), redlock.WithDrift(0.96)},
 	} {
 		for _, opt := range opts {
-			c.assertConfigError(errOf(redlock.NewNodes(c.nodes(), opt)), wantText)
+			c.assertConfigError(errOf(redlock.NewClients(c.modelClients(), opt)), wantText)
 			c.assertConfigError(errOf(redlock.Open([]string{"redis://127.0.0.1:1"}, opt)), wantText)
 			c.assertConfigError(errOf(redlock.New([]redis.UniversalClient{own}, opt)), wantText)
 		}
@@ -50,7 +50,7 @@ func TestOptions(t *testing.T) {
 		redlock.WithTTL(23 * ms),
 		redlock.WithNodeTimeout(0),
 	} {
-		c.assertNoError(errOf(redlock.NewNodes(c.nodes(), opt)))
+		c.assertNoError(errOf(redlock.NewClients(c.modelClients(), opt)))
 	}
 }
 
@@ -81,7 +81,6 @@ func TestAllConfigErrorsAreReportedTogether(t *testing.T) {
 	assertAllReported(errOf(redlock.New(nil, bad...)), "no nodes")
 	assertAllReported(errOf(redlock.NewClients(nil, bad...)), "no nodes")
 	assertAllReported(errOf(redlock.Open(nil, bad...)), "no nodes")
-	assertAllReported(errOf(redlock.NewNodes(nil, bad...)), "no nodes")
 
 	ring := redis.NewRing(&redis.RingOptions{Addrs: map[string]string{"a": "127.0.0.1:1"}})
 	defer ring.Close()
@@ -93,8 +92,6 @@ func TestAllConfigErrorsAreReportedTogether(t *testing.T) {
 		(*redis.Ring)(nil),
 	}, bad...)),
 		"nodes 1, 2, 3, 5: the client is nil", "node 4: a Ring")
-	assertAllReported(errOf(redlock.NewNodes([]node.Node{nil, c.links[0], nil, (*node.Redis)(nil)}, bad...)), "node 1 is nil",
-		"node 3 is nil", "node 4 is nil")
 	err := errOf(redlock.Open([]string{"", "redis://127.0.0.1:1", "http://127.0.0.1", "redis://127.0.0.1:x"}, bad...))
 	assertAllReported(err, "node 1: ", "node 3: ", "node 4: ")
 	c.assertTrue(!strings.Contains(err.Error(), "node 2"), "node 2 is fine: %v", err)
@@ -156,22 +153,16 @@ func TestLockOptions(t *testing.T) {
 	})
 }
 
-// uncomparable is a node that cannot be compared with ==.
-type uncomparable struct {
-	*link
-	_ []int
-}
-
 // A node that is listed twice is refused. The list is copied: a later change by the caller has no effect.
 func TestListOfNodes(t *testing.T) {
 	modelNodes(2).run(t, func(c *client) {
-		a, b := c.links[0], c.links[1]
-		err := errOf(redlock.NewNodes([]node.Node{a, b, a}))
+		a, b := newModelServer(node0), newModelServer(node1)
+		err := errOf(redlock.NewClients([]node.Client{a, b, a}))
 		c.assertErrorIs(err, redlock.ErrDuplicateNode)
 		c.assertErrorNamesNodes(err, node0)
-		nodes := []node.Node{uncomparable{link: a}, uncomparable{link: b}}
-		other := (&client{fleet: c.fleet}).mustOpen(redlock.NewNodes(nodes))
-		clear(nodes)
+		clients := c.modelClients()
+		other := (&client{fleet: c.fleet}).mustOpen(redlock.NewClients(clients))
+		clear(clients)
 		other.unlockAndAssertClean(other.mustAcquire(tryLock))
 	})
 }

@@ -92,9 +92,6 @@ func TestLimitsOfTheOptionsOfALock(t *testing.T) {
 	} {
 		assertOnlyProblem(t, fmt.Sprintf("%+v", c.options), s.ResolveLock(&c.options), c.wantErr)
 	}
-	s.NeedsTTLLimit = true
-	assertOnlyProblem(t, "the MaxTTL of the user's nodes", s.CheckLockTTL("TTL", time.Hour), "")
-	assertOnlyProblem(t, "above it", s.CheckLockTTL("TTL", time.Hour+1), "NewNodes")
 	s.TTLLimit = settings.Forever
 	assertOnlyProblem(t, "without a limit", s.CheckLockTTL("TTL", settings.MaxDuration+1), "100 years")
 }

@@ -60,8 +60,7 @@ const (
 	OverloadEnded EventKind = event.OverloadEnded
 )
 
-// Node events describe the node identified by the Node field. They are delivered with context.Background. Nodes passed
-// to [NewNodes] produce only NodeAdded, NodeSettled and NodeRemoved events.
+// Node events describe the node identified by the Node field. They are delivered with context.Background.
 const (
 	// NodeAdded is emitted for each node when a Locker is created. The node is considered up until another event
 	// reports otherwise.

@@ -166,6 +166,7 @@ func TestSingleTryDoSucceedsAfterQuarantine(t *testing.T) {
 		"one comes late, one is slow",
 	}, func(f *client, variant string) {
 		const maxTTL = 1500 * ms
+		f.assertNoError(f.Close()) // An open Locker would apply its own minimum quarantine.
 		try := func() error {
 			c := f.newDirectClient(redlock.WithTTL(maxTTL), redlock.WithMinQuarantine(maxTTL),
 				redlock.WithNodeTimeout(nodeTimeout))

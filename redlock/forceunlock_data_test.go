@@ -9,7 +9,8 @@ import (
 
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/test/fakenode"
+	"github.com/quorumlock/redlock/quorum"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -134,7 +135,7 @@ func TestSemaphoreForceUnlockKeepsRecordsAndDeletesPermits(t *testing.T) {
 func TestForceUnlockDeletesNothingOnANodeThatCannotBeRead(t *testing.T) {
 	modelNodes(1).run(t, func(c *client) {
 		c.plantForeignLock(time.Hour, node0)
-		locker, err := redlock.NewNodes([]node.Node{nodeWithoutInspect{c.links[node0]}})
+		locker, err := redlock.NewClients(fakenode.Clients(nodeWithoutInspect{c.links[node0]}))
 		c.assertNoError(err)
 		defer locker.Close()
 		c.assertTrue(locker.ForceUnlock(background, "x") != nil, "ForceUnlock reported success")
@@ -142,14 +143,14 @@ func TestForceUnlockDeletesNothingOnANodeThatCannotBeRead(t *testing.T) {
 	})
 }
 
-type nodeWithoutInspect struct{ node.Node }
+type nodeWithoutInspect struct{ fakenode.Sender }
 
 func (n nodeWithoutInspect) Send(req protocol.Request, done func(protocol.Reply)) {
 	if req.Op == protocol.OpInspect {
-		done(protocol.Reply{Err: errCustom, Permanent: true})
+		done(protocol.Reply{Vote: quorum.Unknown, Err: errCustom, Permanent: true})
 		return
 	}
-	n.Node.Send(req, done)
+	n.Sender.Send(req, done)
 }
 
 // redisOf returns a plain client for an embedded node.

@@ -7,9 +7,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorumlock/redlock/internal/locker/bootclock"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/redis/transport"
+	wireformat "github.com/quorumlock/redlock/internal/redis/wire"
+	"github.com/quorumlock/redlock/internal/test/fakenode"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -73,8 +74,15 @@ func deliverAfterTimeout(state *linkState) {
 	state.requestDelay, state.timeout, state.reorder = 60*ms, 20*ms, true
 }
 
-// deliverReleaseFirst lets a release overtake its acquire, which takes 40 ms to arrive.
+// deliverReleaseFirst lets a release overtake its acquire, which takes 40 ms to arrive. As on a real node, that is possible
+// only if the acquire was sent on a connection that has failed, so its reply is lost.
 func deliverReleaseFirst(state *linkState) {
+	delayAcquires(state)
+	dropOp(protocol.OpAcquire, lostReply)(state)
+}
+
+// delayAcquires makes each acquire take 40 ms to arrive, and lets other requests overtake it.
+func delayAcquires(state *linkState) {
 	state.reorder = true
 	state.delayFor = func(req protocol.Request) (requestDelay, replyDelay time.Duration) {
 		if req.Op == protocol.OpAcquire {
@@ -136,12 +144,17 @@ func (b *messageBuffer) deliverAll() int {
 }
 
 // link simulates the network between a Locker and a node. In front of a modelServer it also implements the contract of
-// node.Node: every request gets one reply within the timeout, a release arrives after its acquire unless reordering is
-// enabled, and an undelivered release is retried. A node.Redis provides these guarantees itself.
+// nodeapi.Node: every request gets one reply within the timeout, a release arrives after its acquire unless reordering is
+// enabled, and an undelivered release is retried. A real node provides these guarantees itself.
 type link struct {
-	backend    node.Node
-	redis      *node.Redis // This is the backend if that is a *node.Redis, and otherwise nil.
-	name, host string      // If set, these override the results of Addr and Target.
+	backend fakenode.Sender
+	redis   *transport.Router // This is the backend if that is a real node, and otherwise nil.
+	*route
+}
+
+// route is the part of a link that the Lockers of one machine share.
+type route struct {
+	host string // If set, this replaces the address of the backend.
 
 	mu               sync.Mutex
 	state            linkState
@@ -158,13 +171,11 @@ type sentRequest struct {
 	at time.Time
 }
 
-func newLink(to node.Node, d time.Duration) *link {
-	r, _ := to.(*node.Redis)
-	return &link{backend: to, redis: r, state: linkState{requestDelay: d, replyDelay: d}, released: make(map[string]string)}
+func newRoute(d time.Duration) *route {
+	return &route{state: linkState{requestDelay: d, replyDelay: d}, released: make(map[string]string)}
 }
 
-func (l *link) Addr() string        { return cmp.Or(l.name, l.backend.Addr()) }
-func (l *link) Target() node.Target { return node.Target{Name: cmp.Or(l.host, l.backend.Addr())} }
+func (l *link) Addr() string { return cmp.Or(l.host, l.backend.Addr()) }
 
 func (l *link) currentState() linkState {
 	l.mu.Lock()
@@ -172,10 +183,10 @@ func (l *link) currentState() linkState {
 	return l.state
 }
 
-// Suspended provides the boot clock offset, which a Locker reads from its first node. The offset starts far below zero,
-// as it may in a time namespace, so tests fail if the library confuses Go's clock with the boot clock.
-func (l *link) Suspended() bootclock.Asleep {
-	return bootclock.Asleep(l.currentState().suspended - 1000*time.Hour)
+// suspendedFor provides the boot clock offset. It starts far below zero, as it may in a time namespace, so tests fail if
+// the library confuses Go's clock with the boot clock.
+func (l *link) suspendedFor(time.Time) time.Duration {
+	return l.currentState().suspended - 1000*time.Hour
 }
 
 // shiftTimestamp converts a timestamp of the node to the value that the Locker sees.
@@ -190,7 +201,9 @@ func (l *link) shiftTimestamp(micros uint64) uint64 {
 func (l *link) Send(req protocol.Request, done func(protocol.Reply)) {
 	l.mu.Lock()
 	state, pause := l.state, l.state.sendBlocksFor
-	l.requests = append(l.requests, sentRequest{new(req), time.Now()})
+	for _, part := range partsOf(req) {
+		l.requests = append(l.requests, sentRequest{new(part), time.Now()})
+	}
 	if req.Op == protocol.OpRelease {
 		l.released[req.Value], pause = req.Other, state.releaseBlocksFor
 	}
@@ -213,6 +226,17 @@ func (l *link) Send(req protocol.Request, done func(protocol.Reply)) {
 	time.Sleep(pause)
 }
 
+// partsOf returns the renewals that a combined request stands for, or else the request itself.
+func partsOf(req protocol.Request) (parts []protocol.Request) {
+	if req.Op != protocol.OpExtendMany {
+		return []protocol.Request{req}
+	}
+	var encoder wireformat.Encoder
+	encoder.Configure(modelRules, modelRules.MaxTTL, wireformat.NoEviction)
+	command, _ := wireformat.ParseCommand(encoder.Encode([]*protocol.Request{&req}, false, wireformat.NewReceipt()))
+	return command.Requests
+}
+
 // roundTrip delivers a request and its reply, subject to the delays and losses in state.
 func (l *link) roundTrip(req protocol.Request, done func(protocol.Reply), state linkState) {
 	requestDelay := state.requestDelay
@@ -220,10 +244,10 @@ func (l *link) roundTrip(req protocol.Request, done func(protocol.Reply), state 
 	loss := delivered
 	timeout := cmp.Or(state.timeout, nodeTimeout)
 	if state.delayFor != nil {
-		requestDelay, replyDelay = state.delayFor(req)
+		requestDelay, replyDelay = state.delayFor(partsOf(req)[0])
 	}
 	if state.lossFor != nil {
-		loss = state.lossFor(req)
+		loss = state.lossFor(partsOf(req)[0])
 	}
 	giveUp := func() { done(protocol.Reply{Vote: quorum.Unknown, Sent: true, Err: errTimeout}) }
 	if state.dropsRequests || loss == lostRequest {
@@ -239,7 +263,7 @@ func (l *link) roundTrip(req protocol.Request, done func(protocol.Reply), state 
 		runAfter(timeout, giveUp)
 	}
 	runAfter(trip, func() {
-		l.execute(req, state, trip > timeout, func(r protocol.Reply) {
+		l.execute(req, state, timesOut, func(r protocol.Reply) {
 			r.Now = l.shiftTimestamp(r.Now)
 			for i := range r.QueueEntries {
 				r.QueueEntries[i].Ticket += uint64(state.suspended.Microseconds())
@@ -343,12 +367,12 @@ func runAfter(d time.Duration, f func()) {
 
 // replyEditor is a node that lets a test change each reply before the Locker sees it.
 type replyEditor struct {
-	node.Node
+	fakenode.Sender
 	edit func(protocol.Request, *protocol.Reply)
 }
 
 func (e replyEditor) Send(req protocol.Request, done func(protocol.Reply)) {
-	e.Node.Send(req, func(reply protocol.Reply) {
+	e.Sender.Send(req, func(reply protocol.Reply) {
 		e.edit(req, &reply)
 		done(reply)
 	})
@@ -356,5 +380,5 @@ func (e replyEditor) Send(req protocol.Request, done func(protocol.Reply)) {
 
 // withEditedReplies returns a Locker on the links of c whose replies all pass through edit.
 func (c *client) withEditedReplies(edit func(protocol.Request, *protocol.Reply)) *client {
-	return c.withWrappedLinks(func(_ int, n *link) node.Node { return replyEditor{Node: n, edit: edit} })
+	return c.withWrappedLinks(func(_ int, n *link) fakenode.Sender { return replyEditor{Sender: n, edit: edit} })
 }

@@ -49,7 +49,7 @@ func (e embeddedServer) keys() []string {
 	})
 }
 
-// modelServer is an in-memory model of a Redis master. As a node.Node it replies immediately, and a link adds the
+// modelServer is an in-memory model of a Redis master. As a fakenode.Sender it replies immediately, and a link adds the
 // network. It also implements node.Client, for tests that include the real transport.
 type modelServer struct {
 	number      int
@@ -91,10 +91,17 @@ func (m *modelServer) Send(req protocol.Request, done func(protocol.Reply)) {
 	if req.Op == protocol.OpCatchUp {
 		req.TTL = 0 // See modelRules.
 	}
+	var answers []any
 	m.mu.Lock()
-	answer := m.Answer(&modelRules, &req)
+	for _, part := range partsOf(req) {
+		answers = append(answers, m.Answer(&modelRules, &part))
+	}
 	m.mu.Unlock()
-	done(node.ParseReply(req, node.Result{Value: answer}, modelRules))
+	answer := answers[0]
+	if req.Op == protocol.OpExtendMany {
+		answer = answers
+	}
+	done(wireformat.ParseReply(&req, node.Result{Value: answer}, &modelRules))
 }
 
 func (m *modelServer) bootstrap() {
@@ -216,10 +223,7 @@ func (m *modelServer) execute(words []any) node.Result {
 	for i := range c.Requests {
 		answers[i] = m.Answer(&c.Rules, &c.Requests[i])
 	}
-	if wireformat.TakesSeveralLocks(c.Op) {
-		return node.Result{Value: answers}
-	}
-	return node.Result{Value: answers[0]}
+	return node.Result{Value: model.WithReceipt(wireformat.ReceiptOf(words), c, answers)}
 }
 
 func (m *modelServer) publish(channel, text string) bool { // The caller holds m.mu.

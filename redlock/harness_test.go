@@ -135,6 +135,8 @@ type fleet struct {
 	clients        []*client
 	stopwatchStart time.Time
 	audit          eventAudit
+	// connectsLazily makes creating a Locker take no time, so that a scenario can do it in the middle of an action.
+	connectsLazily bool
 
 	mu       sync.Mutex
 	acquired []*redlock.Lock

@@ -8,8 +8,8 @@ import (
 
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/fakenode"
 	"github.com/quorumlock/redlock/multilock"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 	"github.com/quorumlock/redlock/redlock"
 )
@@ -45,12 +45,13 @@ func multiLockWithoutWait(c *client, job string) (handle, error) {
 // tryJoin acquires one name through c, and another through a Locker that only this call uses, on the same links.
 func tryJoin(own string) tryFunc {
 	return func(c *client, job string) (handle, error) {
-		locker, err := redlock.NewNodes(c.nodes())
+		other := c.onSameRoutes()
+		locker, err := other.open(plainLink, nil)
 		if err != nil {
 			return nil, err
 		}
 		c.mu.Lock() // Both competitors add a Locker to the fleet.
-		other := (&client{fleet: c.fleet, links: c.links}).adopt(locker)
+		other.adopt(locker)
 		c.mu.Unlock()
 		return multilock.Join(multilock.On(c.Locker, job+"b"), multilock.On(other.Locker, job+own)).TryLock(background)
 	}
@@ -134,14 +135,14 @@ func (r competingCalls) assertOneWins(a, b *client, job string) {
 
 // alwaysContested is a node at which a competitor with a new value has always just taken the key.
 type alwaysContested struct {
-	node.Node
+	fakenode.Sender
 	competitors *atomic.Int64
 }
 
 func (n alwaysContested) Send(req protocol.Request, done func(protocol.Reply)) {
 	isRound := req.Op == protocol.OpAcquire || req.Op == protocol.OpAcquireAll
 	if !isRound || keyspace.IsProbeName(req.Key) {
-		n.Node.Send(req, done)
+		n.Sender.Send(req, done)
 		return
 	}
 	refusal := protocol.Reply{Vote: quorum.Refused, Sent: true, Holder: fmt.Sprint("rival", n.competitors.Add(1)), Left: defaultTTL}
@@ -155,9 +156,9 @@ func (n alwaysContested) Send(req protocol.Request, done func(protocol.Reply)) {
 // is dead.
 func newClientInEndlessTie(direct *client) *client {
 	direct.setLinks(refuseConnections, node2)
-	return direct.withWrappedLinks(func(i int, n *link) node.Node {
+	return direct.withWrappedLinks(func(i int, n *link) fakenode.Sender {
 		if i == 0 {
-			return alwaysContested{Node: n, competitors: new(atomic.Int64)}
+			return alwaysContested{Sender: n, competitors: new(atomic.Int64)}
 		}
 		return n
 	}, retryEvery(100*ms))

@@ -4,8 +4,8 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/locker/settings"
-	"github.com/quorumlock/redlock/internal/redis/goredis"
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/nodeapi"
+	"github.com/quorumlock/redlock/internal/redis/redisnode"
 )
 
 // WithoutHooks prevents the go-redis clients' hooks from running on the Locker's connections.
@@ -26,11 +26,11 @@ func WithoutHooks() Option {
 	return func(c *config) { c.SkipsHooks = true }
 }
 
-// nodeOfClient is node.New with the choice of [WithoutHooks].
-func nodeOfClient(s *settings.Locker, client redis.UniversalClient, options node.Options) *node.Redis {
+// nodeOfClient returns the node for an application's client, with the choice of [WithoutHooks].
+func nodeOfClient(s *settings.Locker, client redis.UniversalClient, options nodeapi.Options) nodeapi.Node {
 	if !s.SkipsHooks {
-		return node.New(client, options)
+		return redisnode.New(client, options)
 	}
 	plain := client.(*redis.Client) // clientReview has refused any other type.
-	return node.NewClient(goredis.NewWithoutHooks(plain, options.Timeout, options.Number), options)
+	return redisnode.WithoutHooks(plain, options)
 }

@@ -162,7 +162,7 @@ func TestLockIsLostAfterLongSuspension(t *testing.T) {
 
 // Renewals that became due during a suspension are paced instead of being sent in one burst.
 func TestRenewalsAfterSuspension(t *testing.T) {
-	modelNodes(1, withoutObserver).subtest(t, "one bundle for each round trip", func(c *client) {
+	modelNodes(1, withoutObserver).subtest(t, "at most four full bundles for each round trip", func(c *client) {
 		other := c.newClient().mustAcquire(tryLock, redlock.Lease(4*sec))
 		c.setLinks(latency(0, 0))
 		c.mustLockMany(1200)
@@ -173,7 +173,7 @@ func TestRenewalsAfterSuspension(t *testing.T) {
 		for _, at := range c.renewalTimes() {
 			bursts[at.Milliseconds()]++
 		}
-		c.assertEqual("renewals at a time", slices.Sorted(maps.Values(bursts)), "[176 256 256 256 256]")
+		c.assertEqual("renewals at a time", slices.Sorted(maps.Values(bursts)), "[176 1024]")
 		c.assertNoError(other.Err()) // That client has a clock of its own.
 	})
 	modelNodes(1, withoutObserver).subtest(t, "a short lock is not put behind long ones that can wait", func(c *client) {

@@ -15,7 +15,9 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/engine"
 	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/internal/locker/settings"
+	"github.com/quorumlock/redlock/internal/nodeapi"
 	"github.com/quorumlock/redlock/internal/opaque"
+	"github.com/quorumlock/redlock/internal/redis/transport"
 	"github.com/quorumlock/redlock/node"
 )
 
@@ -131,9 +133,8 @@ func New(clients []redis.UniversalClient, opts ...Option) (*Locker, error) {
 	if err := errs.Config(faults); err != nil {
 		return nil, err
 	}
-	l, err := newLocker(s, len(clients), func(i int, options node.Options) (*node.Redis, node.Node) {
-		n := nodeOfClient(&s, clients[i], options)
-		return n, n
+	l, err := newLocker(s, len(clients), func(i int, options nodeapi.Options) nodeapi.Node {
+		return nodeOfClient(&s, clients[i], options)
 	})
 	return review.logWarnings(l, err)
 }
@@ -157,20 +158,18 @@ func NewClients(clients []node.Client, opts ...Option) (*Locker, error) {
 	if err := errs.Config(faults); err != nil {
 		return nil, err
 	}
-	return newLocker(s, len(clients), func(i int, options node.Options) (*node.Redis, node.Node) {
+	return newLocker(s, len(clients), func(i int, options nodeapi.Options) nodeapi.Node {
 		if maker, ok := clients[i].(nodeMaker); ok {
 			return maker.NewNode(options)
 		}
-		n := node.NewClient(clients[i], options)
-		return n, n
+		return transport.NewRouter(clients[i], options)
 	})
 }
 
-// nodeMaker is a Client that makes its own node, and may wrap that node. The simulation in the chaos tests uses
-// such a wrapper to put simultaneous events in order. NewNode must pass on the options that it receives, because an
-// unexported field delays the node's periodic checks until the Locker is complete.
+// nodeMaker is a Client that makes its own node. Only this module can implement it: the simulation orders simultaneous
+// events, tests inject faults, and the benchmark command opens addresses that it has already parsed.
 type nodeMaker interface {
-	NewNode(node.Options) (owned *node.Redis, used node.Node)
+	NewNode(nodeapi.Options) nodeapi.Node
 }
 
 // checkNodeCount returns ErrConfig if a Locker would have too many nodes.
@@ -183,53 +182,11 @@ func checkNodeCount(count int) error {
 
 // newLocker makes a Locker that creates its nodes with newNode, and closes them when it is closed.
 func newLocker(s settings.Locker, nodeCount int, newNode engine.NodeFactory) (*Locker, error) {
-	ref, err := engine.New(engineConfig(s), nodeCount, newNode)
+	config := engine.Config{Settings: s, NewNodeError: newNodeError, NewUnreleasedError: newUnreleasedError}
+	ref, err := engine.New(config, nodeCount, newNode)
 	if err != nil {
 		return nil, err
 	}
-	return opaque.Wrap[Locker](ref), nil
-}
-
-func engineConfig(s settings.Locker) engine.Config {
-	return engine.Config{Settings: s, NewNodeError: newNodeError, NewUnreleasedError: newUnreleasedError}
-}
-
-// NewNodes creates a Locker from custom implementations of [node.Node], such as simulated nodes. It accepts up to
-// 1,000 nodes, and the caller retains ownership of them. Each node must enforce its own request timeout.
-//
-// When the restart guard is enabled, lock TTLs are limited to the value of [WithMaxTTL], or to the Locker's TTL if that
-// option is not set. Keep this limit at or below the nodes' MaxTTL. The Locker does not monitor custom nodes, so it
-// cannot notify the holder if the nodes lose a lock that outlasts their MaxTTL.
-func NewNodes(nodes []node.Node, opts ...Option) (*Locker, error) {
-	if err := checkNodeCount(len(nodes)); err != nil {
-		return nil, err
-	}
-	s, faults := resolveOptions(opts)
-	if len(nodes) == 0 {
-		faults = append(faults, errors.New("no nodes: pass at least one node"))
-	}
-	if s.NodeNames != nil {
-		faults = append(faults, errors.New("WithNodeNames cannot be used with NewNodes, whose nodes provide their own names: remove the option"))
-	}
-	for i, n := range nodes {
-		if isNil(n) {
-			faults = append(faults, fmt.Errorf("node %d is nil", i+1))
-		}
-	}
-	if err := errs.Config(faults); err != nil {
-		return nil, err
-	}
-	isListed := make(map[node.Node]bool)
-	for _, n := range nodes {
-		if !reflect.ValueOf(n).Comparable() {
-			continue
-		}
-		if isListed[n] {
-			return nil, errs.Detail(ErrDuplicateNode, newNodeError(n.Addr(), errors.New("is listed twice")))
-		}
-		isListed[n] = true
-	}
-	ref := engine.NewWithNodes(engineConfig(s), nodes)
 	return opaque.Wrap[Locker](ref), nil
 }
 

@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/test/fakenode"
 	"github.com/quorumlock/redlock/internal/test/holders"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -76,8 +76,7 @@ func TestCloseWaitsForASlowNode(t *testing.T) {
 			c.assertNoKeysMatching("many/*")
 		})
 	}
-	// The Locker cannot flush custom nodes, so each release request must itself be marked as not deferrable.
-	embeddedNodes(3).subtest(t, "Redis nodes passed to NewNodes", func(c *client) {
+	embeddedNodes(3).subtest(t, "with the default TTL", func(c *client) {
 		c.mustLockManyConcurrently(400)
 		time.Sleep(100 * ms)
 		c.embedded.Node(2).Delay(100 * ms)
@@ -85,8 +84,8 @@ func TestCloseWaitsForASlowNode(t *testing.T) {
 		c.assertNoError(c.Close())
 		c.assertNoKeysMatching("many/*")
 	})
-	modelNodes(1).subtest(t, "nodes passed to NewNodes", func(f *client) {
-		c := f.withWrappedLinks(func(_ int, n *link) node.Node { return &serialNode{Node: n.backend} })
+	modelNodes(1).subtest(t, "a node that executes one request at a time", func(f *client) {
+		c := f.withWrappedLinks(func(_ int, n *link) fakenode.Sender { return &serialNode{Sender: n.backend} })
 		c.mustLockManyConcurrently(600)
 		c.unlockWhenCancelled()
 		c.assertNoError(c.Close())

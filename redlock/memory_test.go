@@ -11,7 +11,9 @@ import (
 	"time"
 	"weak"
 
+	"github.com/quorumlock/redlock/internal/nodeapi"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/fakenode"
 	"github.com/quorumlock/redlock/internal/test/racecrash"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/node"
@@ -21,21 +23,22 @@ import (
 )
 
 // instantNode grants every request immediately, and allocates nothing.
-type instantNode struct{}
+type instantNode struct{ nodeapi.Node }
 
-func (instantNode) Addr() string { return "instant" }
-
-func (instantNode) Send(req protocol.Request, done func(protocol.Reply)) {
-	done(protocol.Reply{Vote: quorum.Granted, Sent: true, Token: req.Token})
+func (instantNode) SendShared(req *protocol.Request, _ time.Time, handler protocol.ReplyHandler, index int) {
+	handler.HandleReply(index, protocol.Reply{Vote: quorum.Granted, Sent: true, Token: req.Token})
 }
 
-// The limit covers the layers above the transport. Two of the allocations are closures that only custom nodes need.
+// The limit covers the layers above the transport.
 func TestAllocationsOfALockAndUnlock(t *testing.T) {
-	limit := 30.0
+	limit := 28.0
 	if racecrash.On {
 		limit++
 	}
-	locker, err := redlock.NewNodes([]node.Node{instantNode{}})
+	only := fakenode.Client(func(options nodeapi.Options) nodeapi.Node {
+		return instantNode{fakenode.New(newModelServer(0), options)}
+	})
+	locker, err := redlock.NewClients([]node.Client{only})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,7 +1,6 @@
 package redlock
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -10,9 +9,9 @@ import (
 	"github.com/quorumlock/redlock/internal/excerpt"
 	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/internal/locker/settings"
+	"github.com/quorumlock/redlock/internal/nodeapi"
 	"github.com/quorumlock/redlock/internal/redis/address"
-	"github.com/quorumlock/redlock/internal/redis/goredis"
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/redis/redisnode"
 )
 
 // Open creates a Locker from a list of addresses, each of which identifies an independent master or a Redis Cluster. It
@@ -62,21 +61,9 @@ func Open(urls []string, opts ...Option) (*Locker, error) {
 	if err := errs.Config(append(faults, addressFaults...)); err != nil {
 		return nil, err
 	}
-	return newLockerWithOwnClients(s, len(nodes), func(i int, options node.Options) (*node.Redis, io.Closer) {
-		return newNodeAt(nodes[i], options)
+	return newLockerWithOwnClients(s, len(nodes), func(i int, options nodeapi.Options) (nodeapi.Node, io.Closer) {
+		return redisnode.At(nodes[i], options)
 	})
-}
-
-// newNodeAt makes the node at an address, and returns it with the client that it uses.
-func newNodeAt(a *address.Address, options node.Options) (*node.Redis, io.Closer) {
-	options.Name = cmp.Or(options.Name, a.Name())
-	options.Witness = options.Witness || a.Guard == address.GuardWitness
-	if a.IsWholeCluster() {
-		client := a.NewClusterClient(options.Timeout)
-		return node.New(client, options), client
-	}
-	client := a.NewLockerClient(options.Timeout)
-	return node.NewClient(goredis.NewInSlot(client.Client, client.HashSlot, options.Timeout), options), client
 }
 
 // nodesOfGroup returns the address of each node of a Locker.
@@ -90,13 +77,13 @@ func nodesOfGroup(addresses []*address.Address, group settings.Group) ([]*addres
 
 // newLockerWithOwnClients makes a Locker whose nodes each come with a client that the Locker has to close.
 func newLockerWithOwnClients(
-	s settings.Locker, nodeCount int, newNode func(i int, options node.Options) (*node.Redis, io.Closer),
+	s settings.Locker, nodeCount int, newNode func(i int, options nodeapi.Options) (nodeapi.Node, io.Closer),
 ) (*Locker, error) {
 	var clients []io.Closer
-	l, err := newLocker(s, nodeCount, func(i int, options node.Options) (*node.Redis, node.Node) {
+	l, err := newLocker(s, nodeCount, func(i int, options nodeapi.Options) nodeapi.Node {
 		n, client := newNode(i, options)
 		clients = append(clients, client)
-		return n, n
+		return n
 	})
 	if err != nil {
 		for _, client := range clients {

@@ -41,7 +41,7 @@ func WithTTL(d time.Duration) Option {
 }
 
 // WithMaxTTL sets the longest TTL or [Lease] that this Locker may request. It does not limit [MinHold]. By default
-// there is no limit, except that a Locker created by [NewNodes] with the restart guard enabled is limited to its TTL.
+// there is no limit.
 //
 // The option also provides the initial value of the fleet's MaxTTL, which determines how long new and restarted nodes
 // are quarantined (see [Locker.MaxTTL]). If no node has a MaxTTL yet, the first Locker to request a lock sets the
@@ -164,9 +164,6 @@ func WithDrift(factor float64) Option {
 // majority of the nodes to vote, the default timeout is extended to one third of the TTL (at most 3 s), subject to the
 // call's context and [Wait] limit. This allows calls to survive a brief stall of the only server or of a majority of
 // the nodes. A timeout set with this option is never extended.
-//
-// Nodes passed to [NewNodes] enforce their own request timeout. If it is longer than the default, pass it as d so that
-// the Locker does not interpret slow responses as overload.
 func WithNodeTimeout(d time.Duration) Option {
 	return func(c *config) { c.NodeTimeout = d }
 }
@@ -197,8 +194,6 @@ func WithMeta(s string) Option {
 // excludes clients that use the same key without setting the namespace, but the restart guard and fencing token
 // ordering apply only within a namespace. To add a namespace to a running application, follow the
 // [migration procedure].
-//
-// Nodes passed to [NewNodes] must have the same namespace in their [node.Rules].
 //
 // [migration procedure]: https://github.com/quorumlock/redlock/blob/main/docs/operations.md#moving-into-a-namespace
 func WithNamespace(namespace string) Option {

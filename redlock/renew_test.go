@@ -28,7 +28,7 @@ func timeSeries(first, step, end time.Duration) (times []time.Duration) {
 }
 
 // A lock is renewed every third of its TTL for as long as it is held, whatever a minority of the nodes
-// does, from the beginning or later. No request follows its Unlock.
+// does, from the beginning or later. Only relays follow its Unlock, and only for a while.
 func TestRenewal(t *testing.T) {
 	for _, from := range []time.Duration{0, 20 * ms} {
 		forEachCase(t, modelNodes(5, withoutObserver), map[string]linkFault{
@@ -51,6 +51,7 @@ func TestRenewal(t *testing.T) {
 			c.assertTrue(len(c.nodesWithValue(lock.Value())) >= 3, "on %v", c.nodesWithValue(lock.Value()))
 			c.unlock(lock)
 			time.Sleep(20 * ms)
+			c.assertOnlyRelaysFor(10 * heartbeatInterval)
 			c.assertNoRequestsFor(time.Minute)
 			c.healAndAssertClean()
 		})
@@ -234,7 +235,7 @@ func forEachMomentOfRenewal(t *testing.T, n time.Duration, inject func(c *client
 	})
 }
 
-// An Unlock during a renewal leaves no key, and nothing is sent after it. The test interrupts each of the first three
+// An Unlock during a renewal leaves no key, and only relays follow it. The test interrupts each of the first three
 // renewals. The key was deleted on node1 and node3, and the second renewal restores (repairs) it.
 func TestUnlockRacesWithRenewal(t *testing.T) {
 	for name, inject := range map[string]func(c *client){
@@ -248,7 +249,7 @@ func TestUnlockRacesWithRenewal(t *testing.T) {
 				forEachMomentOfRenewal(t, n+1, inject, func(c *client, lock *redlock.Lock) {
 					c.unlockAndAssertClean(lock)
 					c.assertEqual("repaired", c.repairTimes(node1) != nil, n > 0)
-					c.assertNoRequestsFor(5 * sec)
+					c.assertOnlyRelaysFor(5 * sec)
 				})
 			})
 		}
@@ -313,7 +314,7 @@ func TestSubscriptionBeyondTheMajorityCausesNoRenewal(t *testing.T) {
 // in time, and unsubscribes when no lock is left.
 func TestRevocationOfManyLocks(t *testing.T) {
 	embeddedNodes(1, redlock.WithRevocation()).run(t, func(c *client) {
-		c.mustLockMany(512, redlock.Lease(defaultTTL))
+		c.mustLockMany(2048, redlock.Lease(defaultTTL))
 		before := c.broadcastCount(protocol.OpExtend)
 		c.resetStopwatch()
 		c.links[0].reportSubscribed(false)
@@ -321,9 +322,9 @@ func TestRevocationOfManyLocks(t *testing.T) {
 		c.sleepUntil(1)
 		// The sizes of the bundles vary, because the timer fires while the locks are still being scheduled.
 		early := c.broadcastCount(protocol.OpExtend) - before
-		c.assertTrue(early >= 256 && early < 512, "%d renewals before the first answer", early)
+		c.assertTrue(early >= 1024 && early < 2048, "%d renewals before the first answer", early)
 		c.sleepUntil(100 * ms)
-		c.assertEqual("renewals", c.broadcastCount(protocol.OpExtend)-before, 512)
+		c.assertEqual("renewals", c.broadcastCount(protocol.OpExtend)-before, 2048)
 		time.Sleep(defaultTTL + 5*sec)
 		c.assertSubscriptions(0)
 	})

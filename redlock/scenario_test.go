@@ -10,8 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/test/fakenode"
 	"github.com/quorumlock/redlock/internal/test/scenario"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 )
 
@@ -127,6 +127,7 @@ type scenarioRunner struct {
 
 // newScenarioRunner returns a runner for the given fleet. It creates Lockers on first use.
 func newScenarioRunner(f *fleet, opts []redlock.Option) *scenarioRunner {
+	f.connectsLazily = true
 	ctx, cancel := context.WithCancel(background)
 	return &scenarioRunner{
 		fleet:        f,
@@ -179,10 +180,13 @@ func (s *scenarioRunner) lockerOf(caller string) *client {
 	letter := caller[:1]
 	if s.lockers[letter] == nil {
 		observer := redlock.WithObserver(func(ctx context.Context, e redlock.Event) { s.logEvent(ctx, letter, e) })
-		s.lockers[letter] = s.newClient().withWrappedLinks(func(i int, n *link) node.Node {
-			n.name = fmt.Sprint("node", i+1)
+		var names []string
+		for i := range s.servers {
+			names = append(names, fmt.Sprint("node", i+1))
+		}
+		s.lockers[letter] = s.newWrappedClient(func(i int, n *link) fakenode.Sender {
 			return &loggingLink{link: n, runner: s, client: letter, index: i}
-		}, append(s.opts, observer)...)
+		}, append(s.opts, observer, redlock.WithNodeNames(names...))...)
 	}
 	return s.lockers[letter]
 }

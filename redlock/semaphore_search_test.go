@@ -10,8 +10,8 @@ import (
 
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/fakenode"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 	"github.com/quorumlock/redlock/redlock"
 )
@@ -21,7 +21,7 @@ func TestCallsOfOneLockerDoNotCompeteForASlot(t *testing.T) {
 	modelNodes(3).run(t, func(c *client) {
 		c.unlockAndAssertClean(c.mustAcquire(tryAcquirePermit(1))) // The next call asks for the released slot without a search.
 		roundsBefore := c.broadcastCount(protocol.OpAcquire)
-		c.setLinks(deliverReleaseFirst) // The slot still looks free while the acquire of the first call travels.
+		c.setLinks(delayAcquires) // The slot still looks free while the acquire of the first call travels.
 		first := c.startAcquire(tryAcquirePermit(1))
 		time.Sleep(ms)
 		c.assertErrorIs(c.acquireErr(tryAcquirePermit(1)), redlock.ErrHeld)
@@ -53,7 +53,7 @@ func TestWaiterOutsideTheQueuesCompetesWhenItRetries(t *testing.T) {
 	modelNodes(3).run(t, func(direct *client) {
 		c := direct.withEditedReplies(func(req protocol.Request, reply *protocol.Reply) {
 			if req.Op == protocol.OpSlots {
-				reply.First = false // Other waiters are queued for the free slots.
+				reply.HasSpareSlots = false // Other waiters are queued for the free slots.
 			}
 		})
 		permit := c.mustAcquire(acquirePermit(2), redlock.Wait(sec))
@@ -107,7 +107,7 @@ func TestConcurrentCallsAllSucceedWithEnoughPermits(t *testing.T) {
 }
 
 // The listings show free slots, but a new competitor has always just taken the one that the call picks.
-// The first search makes four rounds. Up to permits-1 retries follow, unless waiters need the slots (Reply.First is
+// The first search makes four rounds. Up to permits-1 retries follow, unless waiters need the slots (Reply.HasSpareSlots is
 // false) or half of MinHold has passed.
 func TestTryAcquireRetriesLostRacesUpToALimit(t *testing.T) {
 	const permits = 10
@@ -129,10 +129,10 @@ func TestTryAcquireRetriesLostRacesUpToALimit(t *testing.T) {
 		},
 	}, func(direct *client, r row) {
 		var rounds atomic.Int64
-		c := direct.withWrappedLinks(func(_ int, n *link) node.Node {
-			tellOfWaiters := func(_ protocol.Request, reply *protocol.Reply) { reply.First = !r.othersWait }
-			listing := replyEditor{Node: n, edit: tellOfWaiters}
-			return contestedAtFirst{alwaysContested{Node: listing, competitors: new(atomic.Int64)}, &rounds, int64(r.competitors)}
+		c := direct.withWrappedLinks(func(_ int, n *link) fakenode.Sender {
+			tellOfWaiters := func(_ protocol.Request, reply *protocol.Reply) { reply.HasSpareSlots = !r.othersWait }
+			listing := replyEditor{Sender: n, edit: tellOfWaiters}
+			return contestedAtFirst{alwaysContested{Sender: listing, competitors: new(atomic.Int64)}, &rounds, int64(r.competitors)}
 		})
 		err := c.acquireErr(tryAcquirePermit(permits), r.opts...)
 		c.assertTrue(errors.Is(err, r.err), "the error is %v, not %v", err, r.err)
@@ -152,7 +152,7 @@ func (n contestedAtFirst) Send(req protocol.Request, done func(protocol.Reply)) 
 		n.alwaysContested.Send(req, done)
 		return
 	}
-	n.Node.Send(req, done)
+	n.Sender.Send(req, done)
 }
 
 // The restarted node lists all slots as free, but does not vote. The second node has a holder for each of them.
@@ -191,7 +191,7 @@ func TestTryAcquireRepeatsASplitListingAfterALostRound(t *testing.T) {
 		"the keys stay":            {splitListings: 1000, listings: 3, err: redlock.ErrHeld},
 	}, func(direct *client, r row) {
 		var listings [2]atomic.Int64
-		c := direct.withWrappedLinks(func(i int, n *link) node.Node {
+		c := direct.withWrappedLinks(func(i int, n *link) fakenode.Sender {
 			edit := func(req protocol.Request, reply *protocol.Reply) {
 				switch req.Op {
 				case protocol.OpAcquire:
@@ -205,7 +205,7 @@ func TestTryAcquireRepeatsASplitListingAfterALostRound(t *testing.T) {
 					}
 				}
 			}
-			return replyEditor{Node: n, edit: edit}
+			return replyEditor{Sender: n, edit: edit}
 		})
 		err := c.acquireErr(tryAcquirePermit(2))
 		c.assertTrue(errors.Is(err, r.err), "the error is %v, not %v", err, r.err)
@@ -216,8 +216,8 @@ func TestTryAcquireRepeatsASplitListingAfterALostRound(t *testing.T) {
 // withEndlessListing returns a client whose free-slot listings fill every page but never yield a usable slot, because
 // each node lists different slots, as happens after many races.
 func (c *client) withEndlessListing() *client {
-	return c.withWrappedLinks(func(i int, n *link) node.Node {
-		return replyEditor{Node: n, edit: func(req protocol.Request, reply *protocol.Reply) {
+	return c.withWrappedLinks(func(i int, n *link) fakenode.Sender {
+		return replyEditor{Sender: n, edit: func(req protocol.Request, reply *protocol.Reply) {
 			reply.Free = nil
 			for slot := req.FirstSlot; slot < req.Slots && len(reply.Free) < protocol.MaxFreeSlotsListed; slot++ {
 				if slot%3 == i {
@@ -277,8 +277,8 @@ func TestSearchForAPermitEndsWithTheWait(t *testing.T) {
 				*reply = protocol.Reply{Vote: quorum.Refused, Sent: true, Holder: foreignValue, Left: ms}
 			}
 		}
-		c := direct.withWrappedLinks(func(_ int, n *link) node.Node {
-			return replyEditor{Node: n, edit: refuse}
+		c := direct.withWrappedLinks(func(_ int, n *link) fakenode.Sender {
+			return replyEditor{Sender: n, edit: refuse}
 		}, retryEvery(10*ms))
 		c.assertErrorIs(c.acquireErr(acquirePermit(100), redlock.Wait(48*ms)), redlock.ErrHeld)
 		c.assertElapsed(50 * ms)
@@ -293,7 +293,7 @@ func TestFailedCachedSlotCountsAsOneSearchRound(t *testing.T) {
 		c := direct.withEditedReplies(func(req protocol.Request, reply *protocol.Reply) {
 			if req.Op == protocol.OpSlots {
 				reply.Free = []int{0}
-				reply.First = true
+				reply.HasSpareSlots = true
 			}
 		})
 		c.unlock(c.mustAcquire(tryAcquirePermit(1)))

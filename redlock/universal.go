@@ -7,9 +7,10 @@ import (
 
 	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/internal/locker/settings"
+	"github.com/quorumlock/redlock/internal/nodeapi"
 	"github.com/quorumlock/redlock/internal/redis/cluster"
 	"github.com/quorumlock/redlock/internal/redis/goredis/userclient"
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/redis/redisnode"
 )
 
 // NewUniversal creates a Locker from a single go-redis client of any type. The caller retains ownership of the client
@@ -66,9 +67,9 @@ func newBehindSentinel(client *redis.ClusterClient, s settings.Locker, faults []
 	if err := review.checkBypassed(client); err != nil {
 		return nil, errs.Config([]error{err})
 	}
-	l, err := newLockerWithOwnClients(s, 1, func(_ int, options node.Options) (*node.Redis, io.Closer) {
+	l, err := newLockerWithOwnClients(s, 1, func(_ int, options nodeapi.Options) (nodeapi.Node, io.Closer) {
 		master := cluster.FromOptions(client.Options(), s.NodeTimeout, s.SkipsHooks).NewFailoverClient()
-		return node.New(master.Client, options), master
+		return redisnode.New(master.Client, options), master
 	})
 	return review.logWarnings(l, err)
 }

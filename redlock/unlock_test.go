@@ -12,10 +12,9 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/quorumlock/redlock/internal/locker/bootclock"
+	"github.com/quorumlock/redlock/internal/locker/settings"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/multilock"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 )
 
@@ -204,27 +203,18 @@ func TestRepeatedUnlockOfALostNestedHandleCountsOnce(t *testing.T) {
 	})
 }
 
-// suspendingLink suspends the machine for a TTL, just after the next reading of the clock.
-type suspendingLink struct {
-	*link
-	client *client
-	armed  *atomic.Bool
-}
-
-func (n suspendingLink) Suspended() bootclock.Asleep {
-	asleep := n.link.Suspended()
-	if n.armed.Swap(false) {
-		n.client.suspendHost(defaultTTL)
-	}
-	return asleep
-}
-
 // The lock may expire after Unlock has found it held. A nil result must still mean that the MinHold is in place. Once
-// armed, the link suspends the host for a TTL just after the next reading of the clock.
+// armed, the host is suspended for a TTL just after the next reading of the clock.
 func TestMinHoldOfALockThatExpiresDuringUnlock(t *testing.T) {
 	modelNodes(3).run(t, func(other *client) {
 		var armed atomic.Bool
-		c := other.withWrappedLinks(func(_ int, n *link) node.Node { return suspendingLink{n, other, &armed} })
+		c := other.withWrappedLinks(plainLink, settings.WithSuspensions[redlock.Option](func(now time.Time) time.Duration {
+			suspended := other.links[0].suspendedFor(now)
+			if armed.Swap(false) {
+				other.suspendHost(defaultTTL)
+			}
+			return suspended
+		}))
 		lock := c.mustTryLockAndSleep(redlock.MinHold(time.Minute))
 		armed.Store(true)
 		c.unlock(lock)

@@ -12,9 +12,9 @@ import (
 
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/fakenode"
 	"github.com/quorumlock/redlock/internal/test/holders"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 )
 
@@ -176,8 +176,8 @@ func TestStrayMessages(t *testing.T) {
 // If any node lacks Pub/Sub, the waiter retries with backoff instead of subscribing and queueing.
 func TestWaiterRetriesIfANodeLacksPubSub(t *testing.T) {
 	embeddedNodes(3).run(t, func(f *client) {
-		c := f.withWrappedLinks(func(i int, n *link) node.Node {
-			return []node.Node{n, struct{ node.Node }{n}, n}[i]
+		c := f.withWrappedLinks(func(i int, n *link) fakenode.Sender {
+			return []fakenode.Sender{n, struct{ fakenode.Sender }{n}, n}[i]
 		}, retryEvery(50*ms))
 		unlocked := startCallAfter(sec, f.newClient().mustTryLockAndSleep().Unlock)
 		lock := c.mustAcquire(fairLock)

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/fakenode"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 )
 
@@ -26,18 +26,14 @@ func stuckRecord(name, holder string, isOwn bool) string {
 	return fmt.Sprintf("%s name=%s holder=%s held_by_this_locker=%t help=%s\n", stuckMessage, name, holder, isOwn, help)
 }
 
-// nodeWrapper decides how the calls of a Locker wait.
-type nodeWrapper func(int, *link) node.Node
+func withoutQueues(_ int, n *link) fakenode.Sender { return struct{ fakenode.Sender }{n} }
 
-func withQueues(_ int, n *link) node.Node    { return n }
-func withoutQueues(_ int, n *link) node.Node { return struct{ node.Node }{n} }
-
-var waysToWait = map[string]nodeWrapper{"in the queues": withQueues, "by retrying": withoutQueues}
+var waysToWait = map[string]linkWrapper{"in the queues": plainLink, "by retrying": withoutQueues}
 
 // newLoggingWaiter creates a Locker with links of its own. closeAndReadLog returns all that it has logged.
-func (f *fleet) newLoggingWaiter(wrap nodeWrapper) (c *client, closeAndReadLog func() string) {
+func (f *fleet) newLoggingWaiter(wrap linkWrapper) (c *client, closeAndReadLog func() string) {
 	var log strings.Builder
-	c = f.newClient().withWrappedLinks(wrap, redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
+	c = f.newWrappedClient(wrap, redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
 	return c, func() string {
 		_ = c.Close()
 		return log.String()
@@ -58,7 +54,7 @@ func (c *client) startWaiting(name string, d time.Duration) func() error {
 func TestStuckHolderIsLoggedAfter30Seconds(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	for _, nodeCount := range []int{1, 3, 4} {
-		forEachCase(t, embeddedNodes(nodeCount), waysToWait, func(holder *client, wrap nodeWrapper) {
+		forEachCase(t, embeddedNodes(nodeCount), waysToWait, func(holder *client, wrap linkWrapper) {
 			held := holder.mustLock(holder.Lock(background, "stock", redlock.Meta("host-7")))
 			for wait, records := range map[time.Duration]int{29 * sec: 0, 32 * sec: 1} {
 				c, closeAndReadLog := holder.newLoggingWaiter(wrap)
@@ -88,7 +84,7 @@ func TestStuckHolderIsLoggedForEachKindOfCall(t *testing.T) {
 }
 
 func TestStuckHolderOfMultiLockIsLoggedWithANodeDown(t *testing.T) {
-	forEachCase(t, embeddedNodes(3), waysToWait, func(holder *client, wrap nodeWrapper) {
+	forEachCase(t, embeddedNodes(3), waysToWait, func(holder *client, wrap linkWrapper) {
 		held := holder.mustLock(holder.Lock(background, "stock", redlock.Meta("host-7")))
 		c, closeAndReadLog := holder.newLoggingWaiter(wrap)
 		c.setLinks(refuseConnections, node0)
@@ -100,7 +96,7 @@ func TestStuckHolderOfMultiLockIsLoggedWithANodeDown(t *testing.T) {
 
 func TestEachStuckHolderIsLoggedOnce(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
-	forEachCase(t, embeddedNodes(3), waysToWait, func(holder *client, wrap nodeWrapper) {
+	forEachCase(t, embeddedNodes(3), waysToWait, func(holder *client, wrap linkWrapper) {
 		c, closeAndReadLog := holder.newLoggingWaiter(wrap)
 		for _, meta := range []string{"first", "second"} {
 			held := holder.mustLock(holder.Lock(background, "stock", redlock.Meta(meta)))
@@ -118,7 +114,7 @@ func TestEachStuckHolderIsLoggedOnce(t *testing.T) {
 
 func TestShortCallsLogAStuckHolderUnlessTheyDoNotWait(t *testing.T) {
 	for wait, records := range map[time.Duration]int{sec: 1, 0: 0} {
-		forEachCase(t, embeddedNodes(3), waysToWait, func(holder *client, wrap nodeWrapper) {
+		forEachCase(t, embeddedNodes(3), waysToWait, func(holder *client, wrap linkWrapper) {
 			held := holder.mustLock(holder.Lock(background, "stock"))
 			c, closeAndReadLog := holder.newLoggingWaiter(wrap)
 			for range 4 {
@@ -135,7 +131,7 @@ func TestShortCallsLogAStuckHolderUnlessTheyDoNotWait(t *testing.T) {
 func TestShortCallsLogAForgottenReader(t *testing.T) {
 	embeddedNodes(1).run(t, func(other *client) {
 		forgotten := other.mustLock(other.RLock(background, "stock", redlock.Meta("forgotten")))
-		c, closeAndReadLog := other.newLoggingWaiter(withQueues)
+		c, closeAndReadLog := other.newLoggingWaiter(plainLink)
 		for range 4 {
 			writer := c.startWaiting("stock", sec)
 			time.Sleep(sec / 2)
@@ -149,7 +145,7 @@ func TestShortCallsLogAForgottenReader(t *testing.T) {
 }
 
 func TestHoldersThatWaitForASecondPermitAreLogged(t *testing.T) {
-	forEachCase(t, embeddedNodes(1), waysToWait, func(other *client, wrap nodeWrapper) {
+	forEachCase(t, embeddedNodes(1), waysToWait, func(other *client, wrap linkWrapper) {
 		c, closeAndReadLog := other.newLoggingWaiter(wrap)
 		theirs := other.mustLock(other.Semaphore("pool", 2).Acquire(background))
 		pool := c.Semaphore("pool", 2)
@@ -166,7 +162,7 @@ func TestHoldersThatWaitForASecondPermitAreLogged(t *testing.T) {
 func TestShortCallsLogAForgottenPermit(t *testing.T) {
 	embeddedNodes(1).run(t, func(other *client) {
 		forgotten := other.mustLock(other.Semaphore("pool", 1).Acquire(background, redlock.Meta("forgotten")))
-		c, closeAndReadLog := other.newLoggingWaiter(withQueues)
+		c, closeAndReadLog := other.newLoggingWaiter(plainLink)
 		for range 4 {
 			c.assertErrorIs(c.Semaphore("pool", 1).Do(background, doNothing, redlock.Wait(sec)), redlock.ErrHeld)
 			time.Sleep(30 * sec)
@@ -189,7 +185,7 @@ func TestLongHoldIsNotLoggedWhileOtherPermitsChangeHands(t *testing.T) {
 			startCall(func(ctx context.Context) error { return pool.Do(ctx, work, redlock.Fair()) })
 			time.Sleep(100 * ms)
 		}
-		c, closeAndReadLog := other.newLoggingWaiter(withQueues)
+		c, closeAndReadLog := other.newLoggingWaiter(plainLink)
 		c.assertNoError(c.Semaphore("pool", 2).Do(background, doNothing, redlock.Fair()))
 		c.assertEqual("inspections", c.broadcastCount(protocol.OpInspect), 6)
 		c.assertEqual("log", closeAndReadLog(), "")
@@ -217,7 +213,7 @@ func TestLockThatChangesHandsIsNotLogged(t *testing.T) {
 				holder.newClient().startWaiting("stock", time.Hour) // A brief writer keeps the readers apart.
 				time.Sleep(100 * ms)
 			}
-			c, closeAndReadLog := holder.newLoggingWaiter(withQueues)
+			c, closeAndReadLog := holder.newLoggingWaiter(plainLink)
 			c.assertNoError(c.startWaiting("stock", time.Hour)())
 			c.assertElapsedBetween(3*turn, 3*turn+2*sec)
 			c.assertEqual("log", closeAndReadLog(), "")
@@ -245,7 +241,7 @@ func TestReadersThatTakeTurnsAreNotLogged(t *testing.T) {
 
 func TestStuckReaderIsLoggedAfterTwoInspections(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
-	forEachCase(t, embeddedNodes(3), waysToWait, func(other *client, wrap nodeWrapper) {
+	forEachCase(t, embeddedNodes(3), waysToWait, func(other *client, wrap linkWrapper) {
 		c, closeAndReadLog := other.newLoggingWaiter(wrap)
 		own := c.mustLock(c.RLock(background, "stock", redlock.Meta("own")))
 		for range 5 {
@@ -264,7 +260,7 @@ func TestStuckReaderIsLoggedAfterTwoInspections(t *testing.T) {
 func TestSlowReaderDoesNotHideAForgottenOne(t *testing.T) {
 	embeddedNodes(1).run(t, func(other *client) {
 		forgotten := other.mustLock(other.RLock(background, "stock", redlock.Meta("forgotten")))
-		c, closeAndReadLog := other.newLoggingWaiter(withQueues)
+		c, closeAndReadLog := other.newLoggingWaiter(plainLink)
 		slow := c.mustLock(c.RLock(background, "stock", redlock.Meta("slow")))
 		time.AfterFunc(35*sec, func() { c.unlock(slow) })
 		c.assertErrorIs(callsForLocks["multi-lock"](background, c, "stock", redlock.Wait(70*sec)), redlock.ErrHeld)
@@ -312,7 +308,7 @@ func TestWhichKeysAreLoggedAsStuckHolders(t *testing.T) {
 func TestKeyOnAMinorityIsNotLoggedAsStuckHolder(t *testing.T) {
 	embeddedNodes(3).run(t, func(holder *client) {
 		holder.servers[0].put("stock", "left behind", time.Minute)
-		c, closeAndReadLog := holder.newLoggingWaiter(withQueues)
+		c, closeAndReadLog := holder.newLoggingWaiter(plainLink)
 		first := holder.mustLock(holder.Lock(background, "stock"))
 		second := startCall(func(ctx context.Context) error {
 			return holder.Do(ctx, "stock", func(context.Context, *redlock.Lock) error {

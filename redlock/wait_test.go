@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/fakenode"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 )
 
@@ -198,7 +198,7 @@ func TestCallDoesNotQueueDuringAnOutage(t *testing.T) {
 // A handoff costs the nodes more than a release, and there is no queue that it could serve.
 func TestHolderThatCouldNotQueueDoesNotHandOff(t *testing.T) {
 	embeddedNodes(1).run(t, func(f *client) {
-		c := f.withWrappedLinks(func(_ int, n *link) node.Node { return nodeWithoutPoll{n} })
+		c := f.withWrappedLinks(func(_ int, n *link) fakenode.Sender { return nodeWithoutPoll{n} })
 		c.plantForeignLock(50 * ms)
 		c.unlockAndAssertClean(c.mustAcquire(blockingLock))
 		c.assertEqual("handoffs", c.broadcastCount(protocol.OpHandoff), 0)

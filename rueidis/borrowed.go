@@ -75,9 +75,6 @@ func (b borrowed) Closed() bool        { return false } // The client does not e
 func (b borrowed) Close()              {}
 func (b borrowed) Connect() node.Conn  { return &borrowedConn{owner: b} }
 
-// CarriesReceipts makes the node verify that each reply belongs to its request.
-func (borrowed) CarriesReceipts() {}
-
 // borrowedConn is a dedicated connection. It does not implement node.DuplexConn: without access to the socket, it
 // cannot tell when a pipeline has entered the client library's queue and can no longer be overtaken.
 type borrowedConn struct {

@@ -77,9 +77,6 @@ type client struct {
 func (c *client) Target() node.Target { return c.target }
 func (c *client) Closed() bool        { return false } // There is no application-owned client that could be closed.
 
-// CarriesReceipts makes the node verify that each reply belongs to its request.
-func (*client) CarriesReceipts() {}
-
 func (c *client) Close() {
 	c.signalClosed()
 	c.discardLateSetup()

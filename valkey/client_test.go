@@ -14,8 +14,9 @@ import (
 
 	"github.com/valkey-io/valkey-go"
 
+	"github.com/quorumlock/redlock/internal/nodeapi"
+	"github.com/quorumlock/redlock/internal/redis/transport"
 	"github.com/quorumlock/redlock/internal/test/conformance"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -53,11 +54,11 @@ func newAppClient(t *testing.T, o valkey.ClientOption) valkey.Client {
 // The adapter used by FromClients passes the conformance suite, with and without AlwaysRESP2.
 func TestConformanceOfBorrowed(t *testing.T) {
 	for _, resp2 := range []bool{false, true} {
-		conformance.Test(t, func(n *redlocktest.Node, o node.Options, dial conformance.Dial) *node.Redis {
+		conformance.Test(t, func(n *redlocktest.Node, o nodeapi.Options, dial conformance.Dial) *transport.Router {
 			option := clientOption(dial, n.Addr())
 			option.AlwaysRESP2 = resp2
 			option.AlwaysPipelining = true
-			return node.NewClient(borrow(newAppClient(t, option), 1), o)
+			return transport.NewRouter(borrow(newAppClient(t, option), 1), o)
 		})
 	}
 }

@@ -86,7 +86,7 @@ jobs:
         with:
           cache: servers
       - run: >-
-          go test -timeout 20m . ./node/... ./internal/redis/transport/... ./internal/redis/wire
+          go test -timeout 20m . ./internal/redis/redisnode ./internal/redis/transport/... ./internal/redis/wire
           ./internal/redis/goredis/... ./redlock/... ./multilock/... ./redlocktest/... ./cmd/redlock/...
           ./internal/test/acceptance
 

@@ -10,7 +10,7 @@ var receiptControls = []Control{
 		By:     check.DoubleGrant,
 		Search: sim,
 		Edits: []Edit{
-			replace("internal/redis/wire/receipt.go", "return element == int64(r)", "return isReceipt(element)"),
+			replace("internal/redis/wire/receipt.go", "return element == int64(r)", "number, _ := element.(int64); return number <= -receiptCount"),
 		},
 	},
 }

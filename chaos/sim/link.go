@@ -119,6 +119,3 @@ func (l *link) hangUp() {
 		}
 	}
 }
-
-// CarriesReceipts implements driver.ReceiptCarrier.
-func (*link) CarriesReceipts() {}

@@ -8,8 +8,10 @@ import (
 	"github.com/quorumlock/redlock/chaos/history"
 	"github.com/quorumlock/redlock/chaos/stage"
 	"github.com/quorumlock/redlock/chaos/workload"
-	"github.com/quorumlock/redlock/internal/locker/bootclock"
+	"github.com/quorumlock/redlock/internal/locker/settings"
+	"github.com/quorumlock/redlock/internal/nodeapi"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/redis/transport"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 )
@@ -38,7 +40,8 @@ func (n *network) connect(owner *locker, opts []redlock.Option) (*redlock.Locker
 	if !n.plan.DefaultTimeout {
 		opts = append(opts, redlock.WithNodeTimeout(n.nodeTimeout))
 	}
-	locker, err := redlock.NewClients(clients, append(opts, redlock.WithRetry(retry))...)
+	opts = append(opts, redlock.WithRetry(retry), settings.WithSuspensions[redlock.Option](n.suspended))
+	locker, err := redlock.NewClients(clients, opts...)
 	return locker, func() {
 		n.mu.Lock()
 		defer n.mu.Unlock()
@@ -69,7 +72,7 @@ func (n *network) recordLeftovers(links []*link) {
 // a key that it derives from their content, and passes each on at a separate tick. It spreads simultaneous replies over
 // separate ticks too.
 type orderedNode struct {
-	*node.Redis
+	nodeapi.Node
 	link *link
 	// skew is the error of the wall clock of the process.
 	skew time.Duration
@@ -90,7 +93,7 @@ type orderedNode struct {
 
 // NewNode creates the node of a Locker (see redlock.NewClients). Each node starts at a tick of its own link, so that
 // the periodic checks of idle servers never coincide.
-func (l *link) NewNode(o node.Options) (*node.Redis, node.Node) {
+func (l *link) NewNode(o nodeapi.Options) nodeapi.Node {
 	// Only the restart guard uses the lag.
 	if l.network.plan.Guard {
 		o.Lag = stage.Beside(l.network.plan)
@@ -98,9 +101,8 @@ func (l *link) NewNode(o node.Options) (*node.Redis, node.Node) {
 	// The node must time out before any caller that also waits for one node timeout.
 	o.Timeout -= 8 * tickPeriod
 	time.Sleep(time.Duration(l.nextTick(l.network.now()+1) - l.network.now()))
-	r := node.NewClient(l, o)
-	return r, &orderedNode{
-		Redis: r, link: l, skew: processSkew(l.network.plan, l.process.number),
+	return &orderedNode{
+		Node: transport.NewRouter(l, o), link: l, skew: processSkew(l.network.plan, l.process.number),
 		sent: make(map[uint64]uint64), acquires: make(map[string]uint64), polls: make(map[string]uint64),
 	}
 }
@@ -117,6 +119,10 @@ func processSkew(p fault.Plan, process int) time.Duration {
 		return time.Duration(f * float64(p.TTL))
 	}
 	return time.Duration(f * f * f * float64(20*time.Hour))
+}
+
+func (o *orderedNode) SendShared(req *protocol.Request, _ time.Time, handler protocol.ReplyHandler, index int) {
+	o.Send(*req, func(reply protocol.Reply) { handler.HandleReply(index, reply) })
 }
 
 func (o *orderedNode) Send(req protocol.Request, done func(protocol.Reply)) {
@@ -145,7 +151,7 @@ func (o *orderedNode) Send(req protocol.Request, done func(protocol.Reply)) {
 	}
 	orderingKey := o.keepRequiredOrder(req, mix(n.identify(req), uint64(op))<<8)
 	forward := n.withoutMutex(func() {
-		o.Redis.Send(req, func(r protocol.Reply) { o.deliverReply(r, done) })
+		o.Node.Send(req, func(r protocol.Reply) { o.deliverReply(r, done) })
 	})
 	if !o.link.deferIfStopped(forward) {
 		// The request waits for a later tick, so that it coincides with no other event of the node.
@@ -168,7 +174,7 @@ func ownValue(req protocol.Request) string {
 }
 
 // keepRequiredOrder returns the key by which a request is ordered among simultaneous requests. A release gets the key of
-// its acquire, which it must not overtake (see node.Node). A handoff gets the key of a preceding poll, which restores
+// its acquire, which it must not overtake (see nodeapi.Node). A handoff gets the key of a preceding poll, which restores
 // the queue entry of a call that hands the lock off. Any other request keeps its own key.
 func (o *orderedNode) keepRequiredOrder(req protocol.Request, own uint64) uint64 {
 	switch req.Op {
@@ -235,9 +241,9 @@ func (o *orderedNode) deliverReply(reply protocol.Reply, done func(protocol.Repl
 	}
 }
 
-// Suspended implements bootclock.Sleeper.
-func (o *orderedNode) Suspended() bootclock.Asleep {
-	o.link.network.mu.Lock()
-	defer o.link.network.mu.Unlock()
-	return bootclock.Asleep(o.link.network.suspendedFor)
+// suspended returns how long the machine of the clients has been suspended.
+func (n *network) suspended(time.Time) time.Duration {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.suspendedFor
 }

@@ -17,9 +17,10 @@ func TestAdviceCanBePastedIntoAShell(t *testing.T) {
 // A slot is one permit of a semaphore, with a key such as "{s}:permit:1". ParseSlot returns any other key unchanged.
 func TestParseSlotRejectsSimilarKeys(t *testing.T) {
 	t.Parallel()
-	for _, key := range []string{"{s}:permit:", "{s}:permit1", "{s}:permit:x1", "{s}:permits:1", "s:permit:1", "{s}:1"} {
+	for _, key := range []string{"{s}:permit:", "{s}:permit", "{s}:permit1", "{s}:permit:1a", "{s}:permit:x1", "{s}:permits:1", "s:permit:1", "{s}:1"} {
 		family, _, isSlot := ParseSlot(key)
 		require.Equal(t, key+" is a slot", isSlot, false)
 		require.Equal(t, "family", family, key)
+		require.Equal(t, "the family of its queue and token counter", Family(key), key)
 	}
 }

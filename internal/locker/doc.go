@@ -1,7 +1,7 @@
 // Package locker is the half of the library that works with all nodes at once. It sends requests to every node,
 // counts the votes, and keeps track of held locks and waiting calls. This package has no code; its subpackages do.
 //
-// It is independent of Redis commands and client libraries. It reaches each server through the public package node.
+// It is independent of Redis commands and client libraries. It reaches each server through the interface nodeapi.Node.
 // Only its tests may import the other half, internal/redis. The tests in internal/test/structure enforce this.
 //
 // The main packages form layers. Each imports only packages further down:

@@ -146,3 +146,11 @@ func (f Fence) Request() Request {
 func FenceOf(req *Request) Fence {
 	return Fence{Key: req.Key, Value: req.Value, Token: req.Token}
 }
+
+// CheckHolder is a request that asks whether a value holds a lock, alone or as one of its readers. The vote is Granted if
+// it does. Otherwise Reply.Holder is the value of the key.
+type CheckHolder struct{ Key, Value string }
+
+func (c CheckHolder) Request() Request { return Request{Op: OpCheckHolder, Key: c.Key, Value: c.Value} }
+
+func CheckHolderOf(req *Request) CheckHolder { return CheckHolder{Key: req.Key, Value: req.Value} }

@@ -3,66 +3,48 @@ package protocol
 // Op identifies the operation of a Request.
 type Op uint8
 
-// Each operation is documented at its typed request: OpAcquire at [Acquire], and so on. The numbers
-// up to OpPoll are public API.
+// Each operation is documented at its typed request: OpAcquire at [Acquire], and so on.
 const (
 	OpAcquire Op = iota
+	OpAcquireAll
 	OpExtend
+	OpExtendMany // On the wire it is an OpExtend.
 	OpRelease
+	OpExpire
 	OpResume
 	OpFence
+	OpCheckHolder
 	OpInspect
 	OpForce
-	OpMark
-	OpCatchUp
+	OpScan
+
+	// Waiting calls use these.
+
+	OpPoll
+	OpHandoff
+	OpSlots
+	OpRelay
+	OpEcho
+
+	// Bootstrap, SetMaxTTL and the catch-up job use these.
+
 	OpSurvey
 	OpVouch
-	OpEnter
-	OpLeave
-	OpHandoff
-	OpAcquireAll
-	OpSlots
-	OpLeaveSlots
-	OpEcho
 	OpSetMaxTTL
-	OpExpire
-	OpScan
-	OpPoll
+	OpMark
+	OpCatchUp
+	OpReadLongLocks
+	OpCopyLongLocks
+	OpFindTombstone
+	OpCopyPlaceholders
 
-	// The transport sends these operations by itself, to learn whether its server may vote.
+	// The transport sends these by itself, to learn whether its server may vote.
 
 	OpWatch
 	OpAdmit
 	OpReadEvictionPolicy
 	OpReadEvictionCount
-
-	// The catch-up job sends these, and only if a node has reported long locks or placeholders.
-
-	OpReadLongLocks
-	OpCopyLongLocks
-
-	// A Locker sends this only to nodes that it has made itself. On the wire it is an OpExtend.
-
-	OpExtendMany
-
-	// The transport sends this by itself, and only to a server that has had a replica.
-
 	OpReadReplication
-
-	// The catch-up job sends this, and only about listed locks.
-
-	OpFindTombstone
-
-	// A Locker sends this after a release has failed on another node.
-
-	OpRelay
-
-	// The catch-up job sends this, and only if a node has reported placeholders.
-
-	OpCopyPlaceholders
-
-	// The transport sends this by itself, and only after the server has answered a lock request with an error.
-
 	OpCheckWrite
 
 	// OpCount is the number of operations.
@@ -85,10 +67,8 @@ var opNames = [OpCount]string{
 	OpScan:               "scan",
 	OpPoll:               "poll",
 	OpHandoff:            "pass",
-	OpEnter:              "enter",
-	OpLeave:              "leave",
+	OpCheckHolder:        "check of the holder",
 	OpSlots:              "look at permits",
-	OpLeaveSlots:         "leave of permits",
 	OpEcho:               "echo",
 	OpRelay:              "relay of a release",
 	OpMark:               "mark",

@@ -98,10 +98,7 @@ func TestExtendManyRequestTTL(t *testing.T) {
 // The two permits belong to the same semaphore, so they share a fencing token counter.
 func TestPreparedMultiLockDeduplicatesCounters(t *testing.T) {
 	t.Parallel()
-	req := Acquire{}.Request()
-	req.Prepare()
-	req.Op = OpAcquireAll
-	req.All = []Entry{{Key: "{s}:permit:0"}, {Key: "other"}, {Key: "{s}:permit:1"}}
+	req := AcquireAll{Entries: []Entry{{Key: "{s}:permit:0"}, {Key: "other"}, {Key: "{s}:permit:1"}}}.Request()
 	all := EnsurePrepared(&req).All
 	require.Equal(t, "keys", len(all.Keys), 3)
 	require.Equal(t, "counters", len(all.Counters), 2)
@@ -118,8 +115,8 @@ func TestWhichRequestsSetAndWhichRemoveAValue(t *testing.T) {
 			removing = append(removing, op)
 		}
 	}
-	require.Equal(t, "setting", fmt.Sprint(setting), "[acquire resume acquire of all]")
-	require.Equal(t, "removing", fmt.Sprint(removing), "[release pass expire]")
+	require.Equal(t, "setting", fmt.Sprint(setting), "[acquire acquire of all resume]")
+	require.Equal(t, "removing", fmt.Sprint(removing), "[release expire pass]")
 	require.Equal(t, "a repair sets", MaySetKey(new(Extend{Repair: true}.Request())), true)
 }
 

@@ -2,7 +2,7 @@
 // commands, sends them, and returns one node's vote within a time limit. This package has no code; its subpackages do.
 //
 // It never decides whether a lock is acquired. That is the job of the other half, internal/locker, which calls this half
-// through the public package node. Outside tests, neither half imports the other; internal/test/structure enforces this.
+// through the interface nodeapi.Node. Outside tests, neither half imports the other; internal/test/structure enforces this.
 // Both use internal/protocol for requests and replies, internal/keyspace for key names, and internal/nodeerror for errors.
 //
 // These packages work with any client library:
@@ -14,6 +14,7 @@
 //
 // Only these packages depend on go-redis:
 //
+//	redisnode    creates the node for a go-redis client or an address
 //	goredis      adapts a go-redis client to the interfaces of driver
 //	address      parses node addresses and creates clients for them, including those behind Sentinel
 //	cluster      provides a client that follows one hash slot of a Redis Cluster

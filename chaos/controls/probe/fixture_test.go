@@ -17,8 +17,13 @@ import (
 	"github.com/quorumlock/redlock/chaos/internal/scenario"
 	"github.com/quorumlock/redlock/chaos/workload"
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/locker/settings"
+	"github.com/quorumlock/redlock/internal/nodeapi"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/redis/redisnode"
+	"github.com/quorumlock/redlock/internal/redis/transport"
 	_ "github.com/quorumlock/redlock/internal/test/cleanenv"
+	"github.com/quorumlock/redlock/internal/test/fakenode"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
@@ -65,10 +70,6 @@ type fixture struct {
 	protocol.Rules
 	// subscribes is true if waiters receive messages from the nodes. Otherwise waiters only retry.
 	subscribes bool
-	// ttlLimit, if set, lets clients ask for a TTL above the MaxTTL of the nodes.
-	ttlLimit time.Duration
-	// peers records which address leads to which server.
-	peers *node.Peers
 	// dial, if set, returns the Redis client for a node. Its argument counts from 0.
 	dial func(node int) redis.UniversalClient
 	// distant, if set, takes the place of go-redis on the way to the last node.
@@ -125,43 +126,42 @@ func (f *fixture) newThreeClients() (a, b, c client) {
 }
 
 func (f *fixture) newLocker() (*redlock.Locker, links) {
-	var list []node.Node
+	var clients []node.Client
 	for i, rc := range f.fleet.Clients() {
 		if f.dial != nil {
 			rc = f.dial(i)
 		}
-		l := &link{timeout: f.TTL / 20, suspended: &f.suspended}
-		if f.distant != nil && i == nodeCount-1 {
-			l.Node = f.distantNode()
-		} else {
-			l.Node = f.newNode(rc)
-		}
+		l := &link{timeout: f.TTL / 20, subscribes: f.subscribes}
 		f.links = append(f.links, l)
-		list = append(list, l)
-		if f.subscribes {
-			list[i] = subscribingLink{link: l}
-		}
+		clients = append(clients, fakenode.Client(func(options nodeapi.Options) nodeapi.Node {
+			options.Lag = f.Lag
+			if f.distant != nil && i == nodeCount-1 {
+				options.StallTimeout = ttl / 2
+				l.Node = transport.NewRouter(f.distant, options)
+			} else {
+				l.Node = redisnode.New(rc, options)
+			}
+			return fakenode.Intercept(l.Node, l, options)
+		}))
 	}
 	opts := []redlock.Option{redlock.WithTTL(f.MaxTTL), redlock.WithMinQuarantine(f.MinQuarantine),
-		redlock.WithNodeTimeout(f.TTL / 20), redlock.WithRetry(workload.Retry(uint64(len(f.links)/nodeCount - 1)))}
-	if f.ttlLimit > 0 {
-		opts = append(opts, redlock.WithMaxTTL(f.ttlLimit))
-	}
+		redlock.WithNodeTimeout(f.TTL / 20), redlock.WithRetry(workload.Retry(uint64(len(f.links)/nodeCount - 1))),
+		settings.WithSuspensions[redlock.Option](func(time.Time) time.Duration { return time.Duration(f.suspended.Load()) })}
 	if !f.Guard {
 		opts = append(opts, redlock.WithoutRestartGuard())
 	}
 	if !f.Fencing {
 		opts = append(opts, redlock.WithoutFencing())
 	}
-	l, err := redlock.NewNodes(list, opts...)
+	l, err := redlock.NewClients(clients, opts...)
 	f.RequireNoError(err)
 	f.Defer(func() { _ = l.Close() })
 	return l, f.links[len(f.links)-nodeCount:]
 }
 
-// newNode returns a new connection to the node behind rc, with the fixture's current rules.
-func (f *fixture) newNode(rc redis.UniversalClient) node.Node {
-	n := node.New(rc, node.Options{Timeout: f.TTL / 20, Rules: f.Rules, Peers: f.peers})
+// newNode returns a node with the fixture's current rules, to which a schedule can switch a link as Sentinel would.
+func (f *fixture) newNode(rc redis.UniversalClient) nodeapi.Node {
+	n := redisnode.New(rc, nodeapi.Options{Timeout: f.TTL / 20, Rules: f.Rules})
 	f.Defer(n.Close)
 	return n
 }

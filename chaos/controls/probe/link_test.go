@@ -7,9 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/quorumlock/redlock/internal/locker/bootclock"
+	"github.com/quorumlock/redlock/internal/nodeapi"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -18,10 +17,10 @@ var errNoReply = errors.New("no answer in time")
 // link is the connection from one client to one node, with the faults that a schedule has set. Requests stay
 // in order, and each gets exactly one reply within the timeout.
 type link struct {
-	node.Node
+	nodeapi.Node
 	timeout time.Duration
-	// suspended is how long the client's machine has been suspended, in nanoseconds.
-	suspended *atomic.Int64
+	// subscribes is true if the link also carries the messages that the node publishes.
+	subscribes bool
 	// sent counts the requests that the client has sent.
 	sent atomic.Int64
 	// arrivalMu makes requests arrive at the node one at a time.
@@ -161,15 +160,12 @@ func (l *link) applyClocks(req protocol.Request) protocol.Request {
 	return req
 }
 
-// Suspended reports to the Locker how long its machine has been suspended. See fixture.suspendClients.
-func (l *link) Suspended() bootclock.Asleep { return bootclock.Asleep(l.suspended.Load()) }
-
-// subscribingLink is a link that also carries the messages that the node publishes.
-type subscribingLink struct{ *link }
-
 // Listen subscribes to the node's messages, and delays them or holds them back as the link is configured.
-func (l subscribingLink) Listen(id string, onMessage func(protocol.Message), up func(bool)) (stop func(), ok bool) {
-	return l.Node.(node.Listener).Listen(id, func(m protocol.Message) {
+func (l *link) Listen(id string, onMessage func(protocol.Message), up func(bool)) (stop func(), ok bool) {
+	if !l.subscribes {
+		return nil, false
+	}
+	return l.Node.Listen(id, func(m protocol.Message) {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		m.At += uint64(l.nodeClockStep.Microseconds())

@@ -28,7 +28,7 @@ var longLockSchedules = schedules{
 	"grants not listed": oneNodeLosesLongLock,
 	// The first node, from which the control copies, does not have the lock.
 	"copy from one source": func(f *fixture) {
-		a, b := f.newTwoClientsWithLongLocks()
+		a, b := f.newTwoClients()
 		a.partition(1, 2)
 		a.MustLock(longLease)
 		f.flush(3)
@@ -36,7 +36,7 @@ var longLockSchedules = schedules{
 	},
 	// Node 4 copies from nodes 1 to 3, of which only node 3 has the lock, and only by a copy.
 	"copies not listed": func(f *fixture) {
-		a, b := f.newTwoClientsWithLongLocks()
+		a, b := f.newTwoClients()
 		a.partition(1, 2)
 		a.MustLock(longLease)
 		f.flush(3)
@@ -45,7 +45,7 @@ var longLockSchedules = schedules{
 		b.WithTimeout(catchUpTime).AttemptLock(plain)
 	},
 	"renewals not listed": func(f *fixture) {
-		a, b := f.newTwoClientsWithLongLocks()
+		a, b := f.newTwoClients()
 		a.partition(4, 5)
 		f.RequireNoError(f.extendToLongTTL(a.MustLock(lease)))
 		f.flush(3)
@@ -54,7 +54,7 @@ var longLockSchedules = schedules{
 	// Node 3 has restarted with its data. It receives the extension just before its catch-up, and nodes 1 and 2
 	// receive it just after. The catch-up therefore treats the lock as released.
 	"long renewal in quarantine": func(f *fixture) {
-		a, b := f.newTwoClientsWithLongLocks()
+		a, b := f.newTwoClients()
 		a.partition(4, 5)
 		hold := a.MustLock(plain)
 		f.eachClient(func(ls links) { ls.dropRequests(hasOp(protocol.OpCatchUp), 3) })
@@ -73,7 +73,7 @@ var longLockSchedules = schedules{
 	// Only the unreachable nodes 1 and 2 still have the lock. Nodes 4 and 5 know that long locks are in use, because
 	// they have granted another one.
 	"no wait for a silent node": func(f *fixture) {
-		a, b := f.newTwoClientsWithLongLocks()
+		a, b := f.newTwoClients()
 		a.WithName("other").MustLock(longLease)
 		a.mustLockOnFirstThreeNodes(longLease)
 		f.eachClient(func(ls links) { ls.partition(1, 2) })
@@ -81,14 +81,14 @@ var longLockSchedules = schedules{
 		b.WithTimeout(2 * catchUpTime).AttemptLock(plain)
 	},
 	"long locks waited out": func(f *fixture) {
-		a, b := f.newTwoClientsWithLongLocks()
+		a, b := f.newTwoClients()
 		a.WithName("other").MustLock(longLease)
 		f.flush(1, 2, 3)
 		b.AssertCanLockWithin(plain, f.RecoveryLimit())
 	},
 	// Node 3 misses the release, and then restarts with its data.
 	"released long lock kept": func(f *fixture) {
-		a, b := f.newTwoClientsWithLongLocks()
+		a, b := f.newTwoClients()
 		hold := a.MustLock(longLease)
 		time.Sleep(nodeTimeout)
 		a.partition(3)
@@ -114,15 +114,10 @@ var longLockSchedules = schedules{
 }
 
 func oneNodeLosesLongLock(f *fixture) {
-	a, b := f.newTwoClientsWithLongLocks()
+	a, b := f.newTwoClients()
 	a.mustLockOnFirstThreeNodes(longLease)
 	f.flush(3)
 	b.WithTimeout(catchUpTime).AttemptLock(plain)
-}
-
-func (f *fixture) newTwoClientsWithLongLocks() (a, b client) {
-	f.ttlLimit = longTTL
-	return f.newTwoClients()
 }
 
 func (f *fixture) extendToLongTTL(hold *scenario.Hold) error {

@@ -12,7 +12,6 @@ import (
 	"github.com/quorumlock/redlock/chaos/internal/scenario"
 	"github.com/quorumlock/redlock/chaos/workload"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 )
 
@@ -163,7 +162,6 @@ const (
 func (f *fixture) redirectedClient(wrapped bool, to ...int) client {
 	var targets atomic.Pointer[[]int]
 	targets.Store(&allNodes)
-	f.peers = node.NewPeers()
 	f.dial = func(i int) redis.UniversalClient {
 		o := f.fleet.Node(i).Options()
 		o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {

@@ -77,13 +77,6 @@ func (f *fixture) lockUnlockAndRecordLeftovers(a client) {
 	f.recordLeftovers()
 }
 
-// distantNode returns a new node that reaches f.distant, with the fixture's current rules.
-func (f *fixture) distantNode() node.Node {
-	n := node.NewClient(f.distant, node.Options{Timeout: nodeTimeout, StallTimeout: ttl / 2, Rules: f.Rules, Peers: f.peers})
-	f.Defer(n.Close)
-	return n
-}
-
 // batchFault describes what goes wrong with one batch. The zero value is an ordinary round trip.
 type batchFault struct {
 	// writeTime is how long the batch takes to get into the socket.

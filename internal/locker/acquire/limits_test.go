@@ -3,6 +3,7 @@ package acquire
 import (
 	"context"
 	"errors"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -13,8 +14,9 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/internal/locker/settings"
 	"github.com/quorumlock/redlock/internal/locker/waiting"
+	"github.com/quorumlock/redlock/internal/nodeapi"
+	"github.com/quorumlock/redlock/internal/test/fakenode"
 	_ "github.com/quorumlock/redlock/internal/test/racecrash" // This lets synctest run under -race.
-	"github.com/quorumlock/redlock/node"
 )
 
 // These tests check the time limits that a call derives from its options. They send no requests.
@@ -34,7 +36,7 @@ func callWith(options settings.Lock) *call {
 		options.TTL = ttl
 	}
 	group := &broadcast.Group{
-		Nodes:     make([]node.Node, 3),
+		Nodes:     slices.Repeat([]nodeapi.Node{fakenode.WithMaxTTL(fullNode{}, maxTTL)}, 3),
 		Settings:  &settings.Locker{TTL: ttl, MaxTTL: maxTTL, NodeTimeout: nodeTimeout, MinQuarantine: minQuarantine, Fencing: true},
 		Clock:     bootclock.New(func(time.Time) time.Duration { return 0 }),
 		Admission: admission.New(nodeTimeout),

@@ -145,7 +145,7 @@ func readListing(t broadcast.Tally, wanted int) (listing slotListing, certain bo
 		freeSlots:               slotlist.Free(freeByNode, majority),
 		freeSlotsByNode:         freeByNode,
 		nextPageFirstSlot:       slotlist.NextPage(freeByNode, majority),
-		waitersNeedAllFreeSlots: !broadcast.IsMajority(t.Replies, func(r *protocol.Reply) bool { return r.First }),
+		waitersNeedAllFreeSlots: !broadcast.IsMajority(t.Replies, func(r *protocol.Reply) bool { return r.HasSpareSlots }),
 	}
 	pending := t.Count(quorum.Pending)
 	majorityVoted := t.Count(quorum.Granted)+t.Count(quorum.Refused) >= majority

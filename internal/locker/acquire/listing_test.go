@@ -10,7 +10,7 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/settings"
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/test/fakenode"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -40,7 +40,7 @@ func TestFullSemaphoreIsReportedAsHeldWhileHalfOfTheNodesStall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		stalled := fullNode{delay: 2 * nodeTimeout}
 		c := callWith(asTryLock(settings.Lock{}))
-		c.Group.Nodes = []node.Node{fullNode{}, fullNode{}, stalled, stalled}
+		c.Group.Nodes = fakenode.All(fullNode{}, fullNode{}, stalled, stalled)
 		c.Group.NewNodeError = func(_ string, err error) error { return err }
 		c.Group.Settings.StallTimeout = time.Second
 		c.semaphore = new(Semaphore)

@@ -14,7 +14,6 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/broadcast"
 	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/internal/locker/settings"
-	"github.com/quorumlock/redlock/node"
 )
 
 // setPart has those names of a set that belong to one Locker.
@@ -155,8 +154,8 @@ func fleetSortKey(group *broadcast.Group) string {
 	var addrs []string
 	for _, n := range group.Nodes {
 		addr := n.Addr()
-		if redisNode, ok := n.(*node.Redis); ok && redisNode.DB() != 0 {
-			addr += fmt.Sprintf("/%d", redisNode.DB())
+		if _, db := n.Endpoint(); db != 0 {
+			addr += fmt.Sprintf("/%d", db)
 		}
 		addrs = append(addrs, addr)
 	}
@@ -169,11 +168,11 @@ func fleetSortKey(group *broadcast.Group) string {
 // because different servers may have the same address.
 func majoritiesOverlap(a, b *broadcast.Group) bool {
 	serversOfB := make(map[string]bool)
-	for _, n := range b.OwnedNodes {
+	for _, n := range b.Nodes {
 		serversOfB[n.Server()] = true
 	}
 	shared := 0
-	for _, n := range a.OwnedNodes {
+	for _, n := range a.Nodes {
 		if server := n.Server(); server != "" && serversOfB[server] {
 			shared++
 		}

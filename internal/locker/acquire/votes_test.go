@@ -11,9 +11,9 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/claim"
 	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/internal/locker/settings"
+	"github.com/quorumlock/redlock/internal/nodeapi"
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -39,7 +39,7 @@ func refusedByOldKey(value string) protocol.Reply {
 }
 
 func tallyOf(replies ...protocol.Reply) broadcast.Tally {
-	group := broadcast.Group{Nodes: make([]node.Node, len(replies))}
+	group := broadcast.Group{Nodes: make([]nodeapi.Node, len(replies))}
 	return group.TallyOf(replies)
 }
 
@@ -158,26 +158,22 @@ func TestContestedKeyIsSmallestRefusedKey(t *testing.T) {
 	}
 }
 
-// addrOnlyNode implements only Addr.
-type addrOnlyNode struct {
-	node.Node
-	addr string
+// namedNode has a display name and an address, and implements nothing else.
+type namedNode struct {
+	nodeapi.Node
+	name, addr string
 }
 
-// aliasedNode has a custom display name, and reports its real address through Target.
-type aliasedNode struct{ addrOnlyNode }
-
-func (n addrOnlyNode) Addr() string       { return n.addr }
-func (n aliasedNode) Addr() string        { return "my node" }
-func (n aliasedNode) Target() node.Target { return node.Target{Name: n.addr} }
+func (n namedNode) Addr() string            { return n.name }
+func (n namedNode) Endpoint() (string, int) { return n.addr, 0 }
 
 // Two clients list the same nodes in opposite orders and under different names.
 func TestAllClientsLetTheSameNodeBreakATie(t *testing.T) {
 	addrs := []string{"a:6379", "b:6379", "c:6379"}
-	var listed, reversed []node.Node
+	var listed, reversed []nodeapi.Node
 	for _, addr := range addrs {
-		listed = append(listed, addrOnlyNode{addr: addr})
-		reversed = slices.Insert(reversed, 0, node.Node(aliasedNode{addrOnlyNode{addr: addr}}))
+		listed = append(listed, namedNode{name: addr, addr: addr})
+		reversed = slices.Insert(reversed, 0, nodeapi.Node(namedNode{name: "my node", addr: addr}))
 	}
 	chosen := make(map[int]bool)
 	for key := range strings.SplitSeq("a b c d e f g h i j k l", " ") {

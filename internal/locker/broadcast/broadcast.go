@@ -7,7 +7,6 @@ import (
 
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -70,7 +69,6 @@ func (b *Broadcast) Init(g *Group, req protocol.Request, start time.Time, mu *sy
 	// Votes are always judged against a validity. So a request without a TTL of its own gets the Locker's.
 	req.TTL = cmp.Or(req.TTL, g.Settings.TTL)
 	b.Request = req
-	protocol.MarkMemoryAsOwned(&b.Request)
 	b.Start = start
 	b.SuspendedAtStart = g.Clock.Suspended()
 	b.group = g
@@ -138,9 +136,10 @@ func (b *Broadcast) WaitForMajority() { b.waitsForMajority = true }
 func (b *Broadcast) StallTimeout() *protocol.StallTimeout { return &b.stallTimeout }
 
 // SenderWillWait says that the goroutine which sends the broadcast will wait for its decision next. Sending may then
-// block for a few milliseconds; see Group.SendsDirectly.
+// block for a few milliseconds, because the goroutine may do the round trip itself (R7). That needs a single node, since it
+// would otherwise wait for one node after the other.
 func (b *Broadcast) SenderWillWait() {
-	if b.group.SendsDirectly {
+	if b.group.Size() == 1 {
 		protocol.AllowDirectSend(&b.Request)
 	}
 }
@@ -202,12 +201,11 @@ func (b *Broadcast) SendWith(d Delivery) {
 func (b *Broadcast) Dispatch(handler ReplyHandler, knownVotes []quorum.Vote, repairs quorum.Bid) {
 	now := time.Now()
 	for i, n := range b.group.Nodes {
-		redisNode, isRedis := n.(*node.Redis)
 		switch {
 		case knownVotes != nil && knownVotes[i] != quorum.Pending:
 			handler.HandleReply(i, protocol.Reply{Vote: knownVotes[i], Sent: true})
-		case isRedis && b.Request.Repair == repairs.Repairs(i):
-			redisNode.SendShared(&b.Request, now, handler, i)
+		case b.Request.Repair == repairs.Repairs(i):
+			n.SendShared(&b.Request, now, handler, i)
 		default:
 			b.SendTo(i, handler, repairs.Repairs(i))
 		}
@@ -218,10 +216,7 @@ func (b *Broadcast) Dispatch(handler ReplyHandler, knownVotes []quorum.Vote, rep
 func (b *Broadcast) SendTo(i int, handler ReplyHandler, repair bool) {
 	req := b.Request
 	req.Repair = repair
-	b.group.Nodes[i].Send(req, func(reply protocol.Reply) {
-		protocol.ReplaceIfVoteless(&reply)
-		handler.HandleReply(i, reply)
-	})
+	b.group.Nodes[i].Send(req, func(reply protocol.Reply) { handler.HandleReply(i, reply) })
 }
 
 // Progress says how one reply has advanced its broadcast.

@@ -9,8 +9,8 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/settings"
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/fakenode"
 	"github.com/quorumlock/redlock/internal/test/require"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -36,7 +36,7 @@ func (n grantingNode) Send(req protocol.Request, done func(protocol.Reply)) {
 // newGroupWithSlowLastNode returns three nodes. The last one drops requests that the others have already decided.
 func newGroupWithSlowLastNode() *broadcast.Group {
 	return &broadcast.Group{
-		Nodes:    []node.Node{grantingNode{}, grantingNode{}, grantingNode{dropsWhenDecided: true}},
+		Nodes:    fakenode.All(grantingNode{}, grantingNode{}, grantingNode{dropsWhenDecided: true}),
 		Settings: &settings.Locker{TTL: time.Minute},
 		Clock:    bootclock.New(bootclock.System),
 	}
@@ -70,14 +70,6 @@ func TestDispatchLeavesKnownVotesOnTheStack(t *testing.T) {
 	if with > without {
 		t.Errorf("a broadcast makes %v allocations with known votes, and %v without", with, without)
 	}
-}
-
-// The lock name was copied when the application passed it. Another copy for each node would cost throughput.
-func TestNodeNeedNotCopyTheRequestOfABroadcast(t *testing.T) {
-	group := groupOf(1, func(_ int, req protocol.Request, _ func(protocol.Reply)) {
-		require.Equal(t, "allocations", testing.AllocsPerRun(1, func() { protocol.OwnMemory(&req) }), 0)
-	})
-	group.NewGather(protocol.Request{Key: "name"}).Send()
 }
 
 // With WaitForMajority, requests keep waiting for slow nodes until a majority has voted or can no longer vote, even if

@@ -6,8 +6,8 @@ import (
 
 	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/internal/locker/settings"
+	"github.com/quorumlock/redlock/internal/nodeapi"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -42,7 +42,7 @@ func (g *Group) GatherPages(ctx context.Context, requestFor func(i int) protocol
 	// A page may arrive after the call has returned, when ctx must not be read. The Err of a child does not read its parent.
 	paging, cancel := context.WithCancel(ctx)
 	defer cancel()
-	sendAllPages := func(n node.Node, req protocol.Request, done func(protocol.Reply)) {
+	sendAllPages := func(n nodeapi.Node, req protocol.Request, done func(protocol.Reply)) {
 		sendPaged(paging, n, req, nil, done)
 	}
 	return g.gatherWith(ctx, requestFor, sendAllPages)
@@ -50,11 +50,11 @@ func (g *Group) GatherPages(ctx context.Context, requestFor func(i int) protocol
 
 // GatherFirstPages is like GatherPages with the same request for all nodes, but asks each node only once.
 func (g *Group) GatherFirstPages(ctx context.Context, req protocol.Request) (Tally, error) {
-	return g.gatherWith(ctx, func(int) protocol.Request { return req }, node.Node.Send)
+	return g.gatherWith(ctx, func(int) protocol.Request { return req }, nodeapi.Node.Send)
 }
 
 // sendFunc sends a request to a node, and calls done once with the reply.
-type sendFunc func(n node.Node, req protocol.Request, done func(protocol.Reply))
+type sendFunc func(n nodeapi.Node, req protocol.Request, done func(protocol.Reply))
 
 // gatherWith asks each node through send, waits for all replies, and notes when each has come.
 func (g *Group) gatherWith(ctx context.Context, requestFor func(i int) protocol.Request, send sendFunc) (Tally, error) {
@@ -72,7 +72,6 @@ func (g *Group) gatherWith(ctx context.Context, requestFor func(i int) protocol.
 			req.Decided = b.decided
 		}
 		send(n, req, func(reply protocol.Reply) {
-			protocol.ReplaceIfVoteless(&reply)
 			repliedAt[i] = time.Now()
 			b.Record(i, reply)
 		})
@@ -87,7 +86,7 @@ func (g *Group) gatherWith(ctx context.Context, requestFor func(i int) protocol.
 
 // sendPaged requests one page after the other, and calls done after the last. earlierKeys are the keys
 // of the pages before req.
-func sendPaged(ctx context.Context, n node.Node, req protocol.Request, earlierKeys []string, done func(protocol.Reply)) {
+func sendPaged(ctx context.Context, n nodeapi.Node, req protocol.Request, earlierKeys []string, done func(protocol.Reply)) {
 	n.Send(req, func(reply protocol.Reply) {
 		reply.Keys = append(earlierKeys, reply.Keys...)
 		next, more := protocol.NextPage(req, &reply)

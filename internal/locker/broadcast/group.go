@@ -16,26 +16,17 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/admission"
 	"github.com/quorumlock/redlock/internal/locker/bootclock"
 	"github.com/quorumlock/redlock/internal/locker/settings"
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/nodeapi"
 	"github.com/quorumlock/redlock/quorum"
 )
 
 // Group holds the nodes of one Locker, and everything else that a broadcast to them needs. Its exported
 // fields do not change after the Locker has been made.
 type Group struct {
-	Nodes     []node.Node
+	Nodes     []nodeapi.Node
 	Settings  *settings.Locker
 	Clock     *bootclock.Clock
 	Admission *admission.Limiter
-
-	// OwnedNodes are the nodes that the Locker has made itself, in the order of Nodes. It is empty if the
-	// user has supplied the nodes, as with NewNodes.
-	OwnedNodes []*node.Redis
-
-	// SendsDirectly says that a caller may do the round trip of a request itself (R7). That needs a single node, because
-	// the caller would otherwise wait for one node after the other. It is false if the application has supplied the node,
-	// because its code may rely on Send not blocking.
-	SendsDirectly bool
 
 	// Closing is closed when the Locker's Close begins.
 	Closing <-chan struct{}
@@ -57,25 +48,19 @@ func (g *Group) Majority() int { return quorum.Majority(len(g.Nodes)) }
 // NodeError returns err with the name of node i.
 func (g *Group) NodeError(i int, err error) error { return g.NewNodeError(g.Nodes[i].Addr(), err) }
 
-// MaxTTL returns the MaxTTL of the fleet as the nodes last reported it. If the user has supplied the nodes, it
-// returns the Locker's own setting.
-func (g *Group) MaxTTL() time.Duration {
-	if len(g.OwnedNodes) == 0 {
-		return g.Settings.MaxTTL
-	}
-	return g.OwnedNodes[0].MaxTTL()
-}
+// MaxTTL returns the MaxTTL of the fleet as the nodes last reported it.
+func (g *Group) MaxTTL() time.Duration { return g.Nodes[0].MaxTTL() }
 
 // ReconnectNow has each node without a connection, or with a silent one, begin a new one. A lock is about to expire (R7).
 func (g *Group) ReconnectNow() {
-	for _, n := range g.OwnedNodes {
+	for _, n := range g.Nodes {
 		n.ReconnectNow()
 	}
 }
 
 // ProbeUrgently has the nodes that refuse connections probed often for a while. Somebody needs a majority (R7).
 func (g *Group) ProbeUrgently() {
-	for _, n := range g.OwnedNodes {
+	for _, n := range g.Nodes {
 		n.ProbeUrgently()
 	}
 }

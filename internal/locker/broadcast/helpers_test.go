@@ -10,10 +10,11 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/bootclock"
 	"github.com/quorumlock/redlock/internal/locker/broadcast"
 	"github.com/quorumlock/redlock/internal/locker/settings"
+	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/fakenode"
 	"github.com/quorumlock/redlock/quorum"
 
-	"github.com/quorumlock/redlock/internal/nodeerror"
 	_ "github.com/quorumlock/redlock/internal/test/racecrash" // This lets synctest run under -race.
 )
 
@@ -31,7 +32,7 @@ var (
 
 type replies = []protocol.Reply
 
-// funcNode adapts a function to node.Node.
+// funcNode adapts a function to fakenode.Sender.
 type funcNode struct {
 	addr string
 	send func(protocol.Request, func(protocol.Reply))
@@ -53,7 +54,7 @@ func groupOf(size int, send func(i int, req protocol.Request, done func(protocol
 	}
 	for i := range size {
 		sendTo := func(req protocol.Request, done func(protocol.Reply)) { send(i, req, done) }
-		group.Nodes = append(group.Nodes, funcNode{addr: fmt.Sprint("n", i+1), send: sendTo})
+		group.Nodes = append(group.Nodes, fakenode.WithMaxTTL(funcNode{addr: fmt.Sprint("n", i+1), send: sendTo}, s.MaxTTL))
 	}
 	return group
 }

@@ -132,21 +132,32 @@ func TestSendWithAdaptsRequestToEachNode(t *testing.T) {
 	presence.Won(quorum.Bid{})
 	repairOfTheLast := presence.Extend(true)
 
-	for _, row := range []struct{ groupAllows, senderWaits bool }{{true, true}, {true, false}, {false, true}} {
-		var sent []string
-		group := groupOf(3, func(i int, req protocol.Request, done func(protocol.Reply)) {
-			sent = append(sent, fmt.Sprint(i, req.Repair))
-			require.Equal(t, fmt.Sprintf("%+v: direct", row), protocol.AllowsDirectSend(&req), row.groupAllows && row.senderWaits)
-			done(granted)
+	var sent []string
+	group := groupOf(3, func(i int, req protocol.Request, done func(protocol.Reply)) {
+		sent = append(sent, fmt.Sprint(i, req.Repair))
+		done(granted)
+	})
+	b := group.NewGather(protocol.Request{})
+	b.SendWith(broadcast.Delivery{KnownVotes: []quorum.Vote{quorum.Refused, quorum.Pending, quorum.Pending}, Repairs: repairOfTheLast})
+	require.Equal(t, "nodes and repairs", fmt.Sprint(sent), "[1 false 2 true]")
+	require.Equal(t, "the known vote", b.Tally().Votes[0], quorum.Refused)
+	require.Equal(t, "outcome", b.Outcome(), quorum.Won)
+}
+
+func TestDirectSendNeedsASingleNodeAndAWaitingSender(t *testing.T) {
+	for _, row := range []struct {
+		nodeCount         int
+		senderWaits, want bool
+	}{{1, true, true}, {1, false, false}, {2, true, false}, {3, true, false}} {
+		var isDirect bool
+		group := groupOf(row.nodeCount, func(_ int, req protocol.Request, _ func(protocol.Reply)) {
+			isDirect = protocol.AllowsDirectSend(&req)
 		})
-		group.SendsDirectly = row.groupAllows
 		b := group.NewGather(protocol.Request{})
 		if row.senderWaits {
 			b.SenderWillWait()
 		}
-		b.SendWith(broadcast.Delivery{KnownVotes: []quorum.Vote{quorum.Refused, quorum.Pending, quorum.Pending}, Repairs: repairOfTheLast})
-		require.Equal(t, "nodes and repairs", fmt.Sprint(sent), "[1 false 2 true]")
-		require.Equal(t, "the known vote", b.Tally().Votes[0], quorum.Refused)
-		require.Equal(t, "outcome", b.Outcome(), quorum.Won)
+		b.Send()
+		require.Equal(t, fmt.Sprintf("%+v", row), isDirect, row.want)
 	}
 }

@@ -134,12 +134,12 @@ func (b *Bid) recordInClaimsLocked(i int, reply *protocol.Reply) (setAfterReleas
 }
 
 // precededRelease reports whether a node has certainly executed the request before any release of its values, however
-// late the reply is. A release is sent only after the acquire, and the Locker's own nodes keep that order among the
+// late the reply is. A release is sent only after the acquire, and the nodes keep that order among the
 // requests that are answered. The case is frequent: a briefly held lock is unlocked before the slowest nodes have
 // granted it.
 func (b *Bid) precededRelease(reply *protocol.Reply) bool {
 	isAcquire := b.Request.Op == protocol.OpAcquire || b.Request.Op == protocol.OpAcquireAll
-	return isAcquire && reply.Vote == quorum.Granted && len(b.Claims[0].registry.group.OwnedNodes) > 0
+	return isAcquire && reply.Vote == quorum.Granted
 }
 
 // NewExtensionLocked prepares a request that extends the value by requested, or by lockTTL if requested is 0. If

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/locker/broadcast"
+	"github.com/quorumlock/redlock/internal/nodeapi"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 )
 
 // checksPerNodeTimeout is how often endWhenStuck looks at a bundle. Many bundles in a row may each have a lock on a silent
@@ -23,7 +23,7 @@ const maxLocksPerScript = 256
 // fewer, so that its cost is the same. Otherwise one bundle would take all the room that the backlog has in flight, and the
 // renewal of a short lock would wait behind twice as many requests.
 func MaxBundleSize(group *broadcast.Group) int {
-	if canCombineExtensions(group) {
+	if !hasManyServers(group) {
 		return maxLocksPerScript
 	}
 	return protocol.Cost(maxLocksPerScript)
@@ -129,18 +129,12 @@ func (p *bundleProgress) endWhenStuck(interval time.Duration) {
 
 // hasManyServers reports whether any node is a cluster, a Ring or a proxy.
 func hasManyServers(group *broadcast.Group) bool {
-	return slices.ContainsFunc(group.OwnedNodes, func(n *node.Redis) bool { return !n.HasOneServer() })
-}
-
-// canCombineExtensions reports whether the nodes take a protocol.ExtendMany. A user's nodes do not know the request, and
-// a cluster, a Ring or a proxy has its keys on several servers.
-func canCombineExtensions(group *broadcast.Group) bool {
-	return len(group.OwnedNodes) > 0 && !hasManyServers(group)
+	return slices.ContainsFunc(group.Nodes, func(n nodeapi.Node) bool { return !n.HasOneServer() })
 }
 
 // splitOffSingles separates the extensions that can be combined into one request from those that need their own.
 func splitOffSingles(group *broadcast.Group, bids []*Bid) (combined, single []*Bid) {
-	if !canCombineExtensions(group) {
+	if hasManyServers(group) {
 		return nil, bids
 	}
 	combined = make([]*Bid, 0, len(bids))

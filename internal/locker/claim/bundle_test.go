@@ -2,6 +2,7 @@ package claim
 
 import (
 	"fmt"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -9,14 +10,15 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/bootclock"
 	"github.com/quorumlock/redlock/internal/locker/broadcast"
 	"github.com/quorumlock/redlock/internal/locker/settings"
+	"github.com/quorumlock/redlock/internal/nodeapi"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/test/fakenode"
 )
 
 // extensions returns a bid for each TTL. The node timeout is 100 ms, the stall timeout 3 s, and the MaxTTL a minute.
 func extensions(ttls ...time.Duration) (bids []*Bid) {
 	registry := &Registry{group: &broadcast.Group{
-		Nodes: make([]node.Node, 3),
+		Nodes: slices.Repeat([]nodeapi.Node{fakenode.WithMaxTTL(nil, time.Minute)}, 3),
 		Clock: new(bootclock.Clock),
 		Settings: &settings.Locker{
 			NodeTimeout: 100 * time.Millisecond, StallTimeout: 3 * time.Second,

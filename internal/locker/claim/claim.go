@@ -114,24 +114,14 @@ func (r *Registry) New(firstRequest protocol.Request, mu *sync.Mutex) *Claim {
 
 // mayBeLong reports whether the nodes may list a lock with this TTL.
 func (r *Registry) mayBeLong(ttl time.Duration) bool {
-	return r.group.Settings.RestartGuard && ttl > r.shortTTL()
-}
-
-// shortTTL returns the longest TTL that is known not to make a lock long.
-func (r *Registry) shortTTL() time.Duration {
-	maxTTL := r.group.MaxTTL()
-	if len(r.group.OwnedNodes) == 0 {
-		// Nodes from NewNodes do not report their MaxTTL, which may be lower than the Locker's.
-		maxTTL = min(maxTTL, r.group.Settings.MinQuarantine)
-	}
-	return maxTTL
+	return r.group.Settings.RestartGuard && ttl > r.group.MaxTTL()
 }
 
 // MayBeLong reports whether an extension by ttl may be a long one, which a node in quarantine does not confirm (R19).
 func (c *Claim) MayBeLong(ttl time.Duration) bool { return c.registry.mayBeLong(ttl) }
 
 // ShortTTL returns the longest extension that a node in quarantine is known to confirm.
-func (c *Claim) ShortTTL() time.Duration { return c.registry.shortTTL() }
+func (c *Claim) ShortTTL() time.Duration { return c.registry.group.MaxTTL() }
 
 // MayBeListedLocked reports whether the nodes may list the value. A catch-up may then have copied it to any node (R19).
 func (c *Claim) MayBeListedLocked() bool {

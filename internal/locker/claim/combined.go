@@ -8,7 +8,6 @@ import (
 
 	"github.com/quorumlock/redlock/internal/locker/broadcast"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 )
 
 // combinedExtension is one request that stands for several bids, which are in the order of its entries.
@@ -62,11 +61,7 @@ func (e *combinedExtension) splitAndSendTo(i int) {
 }
 
 func (e *combinedExtension) sendTo(i int) {
-	if redisNode, isRedis := e.group.Nodes[i].(*node.Redis); isRedis {
-		redisNode.SendShared(&e.request, time.Now(), e, i)
-		return
-	}
-	e.group.Nodes[i].Send(e.request, func(reply protocol.Reply) { e.HandleReply(i, reply) })
+	e.group.Nodes[i].SendShared(&e.request, time.Now(), e, i)
 }
 
 // HandleReply gives each bid its part of the reply of node i.

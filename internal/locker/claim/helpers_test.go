@@ -2,17 +2,13 @@ package claim_test
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
-	"net"
 	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/locker/bootclock"
 	"github.com/quorumlock/redlock/internal/locker/broadcast"
@@ -21,11 +17,12 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/settings"
 	"github.com/quorumlock/redlock/internal/locker/subscriptions"
 	"github.com/quorumlock/redlock/internal/locker/tokens"
+	"github.com/quorumlock/redlock/internal/nodeapi"
+	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/test/fakenode"
 	"github.com/quorumlock/redlock/quorum"
 
-	"github.com/quorumlock/redlock/internal/nodeerror"
 	_ "github.com/quorumlock/redlock/internal/test/racecrash" // This lets synctest run under -race.
 )
 
@@ -69,7 +66,13 @@ func (n *manualNode) Send(req protocol.Request, done func(protocol.Reply)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.unseen = append(n.unseen, req)
-	n.unanswered = append(n.unanswered, done)
+	n.unanswered = append(n.unanswered, func(reply protocol.Reply) {
+		isPlainGrant := reply.Vote == quorum.Granted && protocol.ExtendManyReplyOf(&reply).Entries == nil
+		if req.Op == protocol.OpExtendMany && isPlainGrant {
+			reply = protocol.AllExtended()
+		}
+		done(reply)
+	})
 }
 
 func (n *manualNode) Listen(_ string, onMessage func(protocol.Message), _ func(bool)) (stop func(), ok bool) {
@@ -110,6 +113,8 @@ type fixture struct {
 	group   *broadcast.Group
 	nodes   []*manualNode
 	closing chan struct{}
+	// isSharded makes each node stand for several servers.
+	isSharded bool
 }
 
 // await is the argument of Confirm for a call without a time limit.
@@ -134,7 +139,7 @@ func newFixture(t *testing.T, nodeCount int) *fixture {
 	}
 	for i := range nodeCount {
 		f.nodes = append(f.nodes, new(manualNode))
-		f.group.Nodes = append(f.group.Nodes, f.nodes[i])
+		f.group.Nodes = append(f.group.Nodes, describedNode{Node: fakenode.New(f.nodes[i], nodeapi.Options{}), fixture: f})
 	}
 	subs := subscriptions.NewManager(f.group)
 	subs.SetListeners(noWaiters{}, func() {})
@@ -144,25 +149,14 @@ func newFixture(t *testing.T, nodeCount int) *fixture {
 	return f
 }
 
-func refuseToDial(context.Context, string, string) (net.Conn, error) {
-	return nil, errors.New("no server")
+// describedNode describes its server by the fixture, which a test may change at any time.
+type describedNode struct {
+	nodeapi.Node
+	fixture *fixture
 }
 
-// useLockerCreatedNodesOf makes the Registry treat the nodes as if the Locker had created them from client, rather
-// than received them from the application. Requests still go to the manual nodes.
-func (f *fixture) useLockerCreatedNodesOf(client redis.UniversalClient) {
-	f.Cleanup(func() { _ = client.Close() })
-	rules := protocol.Rules{MaxTTL: shortTTL, N: len(f.nodes), BestEffort: f.group.Settings.BestEffort}
-	for range f.nodes {
-		owned := node.New(client, node.Options{Timeout: time.Second, Rules: rules})
-		f.Cleanup(owned.Close)
-		f.group.OwnedNodes = append(f.group.OwnedNodes, owned)
-	}
-}
-
-func (f *fixture) useLockerCreatedNodes() {
-	f.useLockerCreatedNodesOf(redis.NewClient(&redis.Options{Addr: "127.0.0.1:1", Dialer: refuseToDial}))
-}
+func (n describedNode) MaxTTL() time.Duration { return n.fixture.group.Settings.MaxTTL }
+func (n describedNode) HasOneServer() bool    { return !n.fixture.isSharded }
 
 // answer replies to the oldest request of each node (see replyByLetter), and waits until all goroutines are idle.
 func (f *fixture) answer(letters string) {

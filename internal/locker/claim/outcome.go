@@ -60,9 +60,9 @@ func (c *Claim) endStallTimeoutOfReleases() {
 // awaitReleaseWritten waits until the release has been written to the connection of every node that has
 // not answered it yet.
 func (c *Claim) awaitReleaseWritten() {
-	for i, n := range c.registry.group.OwnedNodes {
+	for i, n := range c.registry.group.Nodes {
 		if c.releaseVote(i) == quorum.Pending {
-			n.Written(c.Value())
+			n.AwaitReleaseWritten(c.Value())
 		}
 	}
 }
@@ -164,9 +164,7 @@ func (c *Claim) unconfirmedError(ctx context.Context, reason error) error {
 // nodes answer to tell.
 func (c *Claim) CheckReleased(ctx context.Context) (bool, error) {
 	group := c.registry.group
-	// An Enter request normally joins a queue. Without a ticket it changes nothing, and the node grants it if the
-	// key holds the value.
-	req := protocol.Enter{Key: c.Key(), Value: c.Value(), TTL: c.ttl()}.Request()
+	req := protocol.CheckHolder{Key: c.Key(), Value: c.Value()}.Request()
 	t, err := group.Gather(ctx, req)
 	if err != nil {
 		return false, err

@@ -183,7 +183,7 @@ func (c *Claim) nodesYetToAnswerRelease() (nodes []int) {
 }
 
 // RepeatReleases sends the releases of claims from Owed again, to the nodes on which they have failed. It waits for
-// the replies, or until ctx ends. The Locker's own nodes repeat releases by themselves, but only a limited number.
+// the replies, or until ctx ends. The nodes repeat releases by themselves, but only a limited number.
 func (r *Registry) RepeatReleases(ctx context.Context, claims []*Claim) {
 	replied := make(chan struct{}, len(claims)*r.group.Size())
 	sentCount := 0
@@ -192,7 +192,6 @@ func (r *Registry) RepeatReleases(ctx context.Context, claims []*Claim) {
 		for _, i := range failedOn {
 			sentCount++
 			r.group.Nodes[i].Send(req, func(reply protocol.Reply) {
-				protocol.ReplaceIfVoteless(&reply)
 				c.recordReleaseReply(i, &reply)
 				replied <- struct{}{}
 			})

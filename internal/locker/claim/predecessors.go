@@ -60,7 +60,7 @@ func (c *Claim) predecessorReleaseLocked(p predecessor) protocol.Request {
 	return req
 }
 
-// sendToAllNodes sends releases whose replies do not matter. The Locker's own nodes retry those that fail.
+// sendToAllNodes sends releases whose replies do not matter. The nodes retry those that fail.
 func (r *Registry) sendToAllNodes(releases []protocol.Request) {
 	for _, req := range releases {
 		for _, n := range r.group.Nodes {

@@ -32,7 +32,6 @@ import (
 	"maps"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/quorumlock/redlock/internal/locker/broadcast"
 	"github.com/quorumlock/redlock/internal/locker/fleet"
@@ -51,9 +50,6 @@ type Registry struct {
 	// mu guards the fields below. It may be taken while the mutex of a claim is held.
 	mu      sync.Mutex
 	tracked map[*Claim]struct{}
-
-	// lastProgressAt is when a claim last ceased to be tracked after the Locker was closed.
-	lastProgressAt time.Time
 
 	// owedByValue has the releases that have failed and are still owed.
 	owedByValue map[string]owedRelease
@@ -95,16 +91,6 @@ func (r *Registry) untrack(c *Claim) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.tracked, c)
-	if r.group.Closed() {
-		r.lastProgressAt = time.Now()
-	}
-}
-
-// LastProgressAt returns when all nodes last finished with a release since the Locker was closed, or the zero time.
-func (r *Registry) LastProgressAt() time.Time {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.lastProgressAt
 }
 
 // Tracked returns the claims that are not released yet. Once the Locker is closed, no others are added.

@@ -84,14 +84,6 @@ func TestValueStaysLongWhenTheMaxTTLChanges(t *testing.T) {
 		f.group.Settings.RestartGuard = false
 		require.Equal(f, "may be listed", f.holdOnAllNodes(longTTL).MayBeListedLocked(), false)
 	})
-	runWithNodes(t, "application-supplied nodes may have a lower MaxTTL than the Locker", 1, func(f *fixture) {
-		f.group.Settings.MaxTTL = longTTL
-		f.group.Settings.MinQuarantine = time.Second
-		c := f.holdOnAllNodes(shortTTL)
-		require.Equal(f, "short TTL", c.ShortTTL(), time.Second)
-		f.useLockerCreatedNodes()
-		require.Equal(f, "short TTL on Locker-created nodes", c.ShortTTL(), 10*time.Second)
-	})
 }
 
 // Replies: D = down.
@@ -116,11 +108,11 @@ func TestOnlyAFailedResumePutsTheOldValueBack(t *testing.T) {
 
 // Replies, one per node: G = granted, R = refused, S = timed out, "." = no reply yet. Sent requests are listed as
 // "node 0 | node 1 | ...", with "-" for none.
-func TestReleaseIsRepeatedAfterALateGrant(t *testing.T) {
+func TestReleaseIsRepeatedIfAGrantMayFollowIt(t *testing.T) {
 	runWithNodes(t, "a handoff is not given out twice", 3, func(f *fixture) {
 		f.hold(longTTL, "GG.").Release(&claim.Successor{Waiter: "next"})
 		f.takeSent()
-		f.answer("..G")
+		f.answer("..S")
 		f.assertSent("- | - | release 1h0m0s")
 	})
 	runWithNodes(t, "a MinHold is repeated until it is withdrawn", 4, func(f *fixture) {
@@ -128,19 +120,18 @@ func TestReleaseIsRepeatedAfterALateGrant(t *testing.T) {
 		minHold := claim.NewMinHoldLocked(time.Minute, c)
 		c.Release(nil)
 		f.takeSent()
-		f.answer("GGG.")
+		f.answer("GGS.")
 		f.assertSent("- | - | placeholder 1m0s | -")
 		go minHold.Withdraw()
 		f.assertSent(strings.Repeat("release, release 1m0s | ", 3) + "release, release 1m0s")
-		f.answer("...G")
+		f.answer("...S")
 		f.assertSent("- | - | - | release")
 		for range 4 {
 			f.answer("GGGG")
 		}
 	})
 	for reply, want := range map[string]string{"G": "-", "S": "release"} {
-		runWithNodes(t, "Locker-created nodes preserve request order, so only a timeout needs a second release: "+reply, 1, func(f *fixture) {
-			f.useLockerCreatedNodes()
+		runWithNodes(t, "nodes preserve request order, so only a timeout needs a second release: "+reply, 1, func(f *fixture) {
 			f.attempt(shortTTL, ".").Release(nil)
 			f.takeSent()
 			f.answer(reply)
@@ -148,7 +139,6 @@ func TestReleaseIsRepeatedAfterALateGrant(t *testing.T) {
 		})
 	}
 	runWithNodes(t, "a repair that is sent after the release is released again", 3, func(f *fixture) {
-		f.useLockerCreatedNodes()
 		c := f.hold(shortTTL, "GGR")
 		repair := c.NewExtensionLocked(shortTTL, 0, true, time.Now())
 		c.Release(nil)
@@ -172,7 +162,7 @@ func TestEarlyUnlockWaitsForTheReleaseOfAStoredValue(t *testing.T) {
 
 // In a direct send, the calling goroutine does the round trip itself instead of queuing the request.
 //
-// Replies: G = granted, "." = no reply yet.
+// Replies: G = granted, S = timed out, "." = no reply yet.
 func TestOnlyAnAwaitedPlainReleaseIsSentDirectly(t *testing.T) {
 	for title, row := range map[string]struct {
 		isAwaited, isEarly bool
@@ -185,7 +175,6 @@ func TestOnlyAnAwaitedPlainReleaseIsSentDirectly(t *testing.T) {
 		"a handoff":       {true, false, new(claim.Successor), false},
 	} {
 		runWithNodes(t, title, 1, func(f *fixture) {
-			f.group.SendsDirectly = true
 			f.group.Settings.EarlyUnlock = row.isEarly
 			c := f.holdOnAllNodes(shortTTL)
 			if row.isAwaited {
@@ -197,22 +186,20 @@ func TestOnlyAnAwaitedPlainReleaseIsSentDirectly(t *testing.T) {
 		})
 	}
 	runWithNodes(t, "a repeated release", 1, func(f *fixture) {
-		f.group.SendsDirectly = true
 		c := f.attempt(shortTTL, ".")
 		c.MarkReleaseAsAwaitedLocked()
 		c.Release(nil)
 		f.takeSent()
-		f.answer("G")
+		f.answer("S")
 		require.Equal(f, "direct", protocol.AllowsDirectSend(&f.nodes[0].takeRequests()[0]), false)
 	})
-	runWithNodes(t, "a group without direct sends", 1, func(f *fixture) {
+	runWithNodes(t, "several nodes", 3, func(f *fixture) {
 		c := f.holdOnAllNodes(shortTTL)
 		c.MarkReleaseAsAwaitedLocked()
 		c.Release(nil)
 		require.Equal(f, "direct", protocol.AllowsDirectSend(&f.nodes[0].takeRequests()[0]), false)
 	})
 	runWithNodes(t, "a stored value", 1, func(f *fixture) {
-		f.group.SendsDirectly = true
 		startCall(func() error { return f.ReleaseStored(f.Context(), "x", "value") })
 		require.Equal(f, "direct", protocol.AllowsDirectSend(&f.nodes[0].takeRequests()[0]), true)
 		f.answer("G")
@@ -255,7 +242,6 @@ func TestSlowNodeMayDeferAReleaseOnlyWhileTheLockerIsOpen(t *testing.T) {
 			f.answer("GG.")
 			require.Equal(f, "may be deferred", isClosed(f.nodes[2].takeRequests()[0].Decided), !closed)
 			f.answer("..G")
-			require.Equal(f, "counts as progress of the shutdown", f.LastProgressAt().Equal(time.Now()), closed)
 		})
 	}
 }

@@ -7,8 +7,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/redis/go-redis/v9"
-
 	"github.com/quorumlock/redlock/internal/locker/claim"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/test/require"
@@ -47,8 +45,8 @@ func (f *fixture) holdMany(count int, letters string) (claims []*claim.Claim) {
 
 // useShardedNodes makes each node stand for several servers, which best-effort mode allows.
 func (f *fixture) useShardedNodes() {
+	f.isSharded = true
 	f.group.Settings.BestEffort = true
-	f.useLockerCreatedNodesOf(redis.NewRing(&redis.RingOptions{Dialer: refuseToDial}))
 }
 
 // A bundle is a group of renewals that are sent together. Its cost counts against the limit on renewals in flight.
@@ -57,35 +55,26 @@ func (f *fixture) useShardedNodes() {
 // request for two locks.
 func TestSendBundleCombinesRenewals(t *testing.T) {
 	runWithNodes(t, "many renewals share one request, at a fraction of the cost", 1, func(f *fixture) {
-		f.useLockerCreatedNodes()
 		require.Equal(f, "cost", renew(f.holdMany(8, "G")...), 2)
 		f.assertSent("extend ×8")
 		require.Equal(f, "largest bundle", claim.MaxBundleSize(f.group), 256)
 	})
 	runWithNodes(t, "a single renewal is a plain request", 1, func(f *fixture) {
-		f.useLockerCreatedNodes()
 		require.Equal(f, "cost", renew(f.holdOnAllNodes(shortTTL)), 1)
 		f.assertSent("extend")
 	})
 	runWithNodes(t, "a check is sent separately", 1, func(f *fixture) {
-		f.useLockerCreatedNodes()
 		check := f.holdOnAllNodes(longTTL).NewCheckLocked(longTTL, true, time.Now())
 		require.Equal(f, "cost", claim.SendBundle(append(extensionsOf(f.holdMany(2, "G")...), check), func() {}), 2)
 		f.assertSent("extend, extend ×2")
 	})
-	for title, prepare := range map[string]func(*fixture){
-		"nothing is combined on application-supplied nodes": func(*fixture) {},
-		"nothing is combined on shards":                     (*fixture).useShardedNodes,
-	} {
-		runWithNodes(t, title, 1, func(f *fixture) {
-			prepare(f)
-			require.Equal(f, "cost", renew(f.holdMany(2, "G")...), 2)
-			f.assertSent("extend, extend")
-			require.Equal(f, "largest bundle", claim.MaxBundleSize(f.group), 64)
-		})
-	}
+	runWithNodes(t, "nothing is combined on shards", 1, func(f *fixture) {
+		f.useShardedNodes()
+		require.Equal(f, "cost", renew(f.holdMany(2, "G")...), 2)
+		f.assertSent("extend, extend")
+		require.Equal(f, "largest bundle", claim.MaxBundleSize(f.group), 64)
+	})
 	runWithNodes(t, "repairs are combined only with each other", 3, func(f *fixture) {
-		f.useLockerCreatedNodes()
 		renew(f.hold(shortTTL, "GGR"), f.hold(shortTTL, "GRG"), f.hold(shortTTL, "GGR"))
 		f.assertSent("extend ×3 | extend ×2, repair ×1 | extend ×1, repair ×2")
 	})
@@ -98,7 +87,6 @@ func TestSendBundleCombinesRenewals(t *testing.T) {
 // request for two locks.
 func TestCombinedRepairOfAReleasedLockIsFollowedByARelease(t *testing.T) {
 	runWithNodes(t, "released", 3, func(f *fixture) {
-		f.useLockerCreatedNodes()
 		claims := f.holdMany(2, "GGR")
 		bids := extensionsOf(claims...)
 		claims[0].Release(nil)
@@ -114,7 +102,6 @@ func TestCombinedRepairOfAReleasedLockIsFollowedByARelease(t *testing.T) {
 // Replies: G = granted.
 func TestCombinedRenewalListsTheLongestTTLFirst(t *testing.T) {
 	runWithNodes(t, "sorted", 1, func(f *fixture) {
-		f.useLockerCreatedNodes()
 		claims := f.holdMany(2, "G")
 		bids := []*claim.Bid{
 			claims[0].NewExtensionLocked(shortTTL/2, 0, false, time.Now()),
@@ -129,7 +116,6 @@ func TestCombinedRenewalListsTheLongestTTLFirst(t *testing.T) {
 // Sent requests are listed as "node 0 | node 1 | ...". "×2" marks one request for two locks.
 func TestNodeThatRejectsCombinedRenewalGetsSeparateOnes(t *testing.T) {
 	runWithNodes(t, "a lock is combined again once the node has renewed it", 3, func(f *fixture) {
-		f.useLockerCreatedNodes()
 		f.group.Settings.RestartGuard = false
 		claims := f.holdMany(2, "GGG")
 		renewWithoutRepair := func() {
@@ -152,7 +138,6 @@ func TestNodeThatRejectsCombinedRenewalGetsSeparateOnes(t *testing.T) {
 // Replies, one per node: G = granted, "." = no reply yet.
 func TestBundleIsDecidedWithItsLastLock(t *testing.T) {
 	runWithNodes(t, "a slow node may drop the request only then", 3, func(f *fixture) {
-		f.useLockerCreatedNodes()
 		var calls atomic.Int32
 		claim.SendBundle(extensionsOf(f.holdMany(2, "GGG")...), func() { calls.Add(1) })
 		mayDrop := f.nodes[2].takeRequests()[0].Decided

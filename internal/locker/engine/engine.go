@@ -11,7 +11,6 @@ package engine
 import (
 	"io"
 	"sync/atomic"
-	"time"
 
 	"github.com/quorumlock/redlock/internal/locker/acquire"
 	"github.com/quorumlock/redlock/internal/locker/admission"
@@ -27,10 +26,9 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/subscriptions"
 	"github.com/quorumlock/redlock/internal/locker/tokens"
 	"github.com/quorumlock/redlock/internal/locker/waitqueue"
-	"github.com/quorumlock/redlock/internal/locker/waitqueue/polladapter"
-	"github.com/quorumlock/redlock/internal/opaque"
+	"github.com/quorumlock/redlock/internal/nodeapi"
+	"github.com/quorumlock/redlock/internal/nodeapi/peers"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 )
 
 // Engine is the implementation of one Locker. The application reaches it through a [Ref].
@@ -75,22 +73,18 @@ type Config struct {
 	NewUnreleasedError func(names []string, err error) error
 }
 
-// NodeFactory makes the node with index i, and returns it twice. The Engine checks and closes owned, and sends
-// its requests to used. The two differ only if a simulation wraps the node.
-type NodeFactory func(i int, options node.Options) (owned *node.Redis, used node.Node)
+// NodeFactory makes the node with index i.
+type NodeFactory func(i int, options nodeapi.Options) nodeapi.Node
 
 // New makes an Engine that creates its nodes and later closes them. It checks their identities, and lets every
 // node whose quarantine is over vote again.
 func New(config Config, nodeCount int, newNode NodeFactory) (Ref, error) {
 	e := newEngine(config)
-	e.group.SendsDirectly = nodeCount == 1
-	peers := node.NewPeers()
+	peerGroup := peers.NewGroup()
 	for i := range nodeCount {
-		owned, used := newNode(i, e.nodeOptions(i, nodeCount, peers))
-		e.group.OwnedNodes = append(e.group.OwnedNodes, owned)
-		e.group.Nodes = append(e.group.Nodes, used)
+		e.group.Nodes = append(e.group.Nodes, newNode(i, e.nodeOptions(i, nodeCount, peerGroup)))
 	}
-	e.createComponents(e.settings.NodeTimeout, suspensionSource(e.group.Nodes[0]))
+	e.createComponents()
 	if err := e.parts.Fleet.CheckNodes(); err != nil {
 		_ = e.Close()
 		return Ref{}, err
@@ -104,25 +98,6 @@ func New(config Config, nodeCount int, newNode NodeFactory) (Ref, error) {
 	return e.newRef(), nil
 }
 
-// NewWithNodes makes an Engine on nodes that the user has supplied. The Engine neither checks nor closes them.
-func NewWithNodes(config Config, nodes []node.Node) Ref {
-	e := newEngine(config)
-	s := &e.settings
-	if s.RestartGuard {
-		// A user's nodes may grant locks that outlast their quarantine, so the Locker has to enforce the limit itself.
-		s.TTLLimit = s.MaxTTL
-		s.NeedsTTLLimit = true
-	}
-	for _, n := range nodes {
-		e.group.Nodes = append(e.group.Nodes, polladapter.Wrap(n))
-	}
-	// The timeout of a user's nodes is unknown. Assume a generous one for judging whether they are overloaded.
-	assumedTimeout := max(s.NodeTimeout, min(s.TTL/4, settings.MaxDefaultNodeTimeout))
-	// The suspensions come from the user's own node, because an adapter would hide that it is simulated.
-	e.createComponents(assumedTimeout, suspensionSource(nodes[0]))
-	return e.newRef()
-}
-
 func newEngine(config Config) *Engine {
 	e := &Engine{settings: config.Settings, makeUnreleasedError: config.NewUnreleasedError, closing: make(chan struct{})}
 	e.settings.Events.LogInBackground()
@@ -134,9 +109,9 @@ func newEngine(config Config) *Engine {
 	return e
 }
 
-func (e *Engine) nodeOptions(i, nodeCount int, peers *node.Peers) node.Options {
+func (e *Engine) nodeOptions(i, nodeCount int, peerGroup *peers.Group) nodeapi.Options {
 	s := &e.settings
-	options := node.Options{
+	return nodeapi.Options{
 		Name:         s.NodeName(i),
 		Number:       i + 1,
 		Timeout:      s.NodeTimeout,
@@ -153,29 +128,25 @@ func (e *Engine) nodeOptions(i, nodeCount int, peers *node.Peers) node.Options {
 			Group:         s.Group.Index,
 			BestEffort:    s.BestEffort,
 		},
-		Peers:           peers,
-		Notify:          func(addr string, err error) { e.onNodeStateChange(i, addr, err) },
-		Behind:          func() { e.parts.Fleet.CatchUp(i) },
-		MajorityMissing: func() { e.parts.Held.CheckLongLocks() },
-		NewEpoch:        func() { e.parts.Held.CheckLongLocksNow() },
-		MayEvict:        func(addr string, err error) { e.emitNodeEvent(event.NodeMayEvict, addr, err) },
-		HasReplicas:     func(addr string, err error) { e.emitNodeEvent(event.NodeHasReplicas, addr, err) },
-
-		ReleasedLate:     func(value string) { e.parts.Claims.RecordLateRelease(i, value) },
-		ReleaseAbandoned: func(release protocol.Request, err error) { e.onReleaseAbandoned(i, release, err) },
+		Peers:              peerGroup,
+		OnStatusChange:     func(addr string, err error) { e.onNodeStateChange(i, addr, err) },
+		OnNeedsCatchUp:     func() { e.parts.Fleet.CatchUp(i) },
+		OnMajorityMissing:  func() { e.parts.Held.CheckLongLocks() },
+		OnNewEpoch:         func() { e.parts.Held.CheckLongLocksNow() },
+		OnEvictionPolicy:   func(addr string, err error) { e.emitNodeEvent(event.NodeMayEvict, addr, err) },
+		OnReplicas:         func(addr string, err error) { e.emitNodeEvent(event.NodeHasReplicas, addr, err) },
+		OnMiniredis:        e.warnOfMiniredis,
+		OnReleasedLate:     func(value string) { e.parts.Claims.RecordLateRelease(i, value) },
+		OnReleaseAbandoned: func(release protocol.Request, err error) { e.onReleaseAbandoned(i, release, err) },
+		IsOwnerReady:       e.isAssembled.Load,
 	}
-	lockerOnly := opaque.Pointer(&options)
-	lockerOnly.OnMiniredis = e.warnOfMiniredis
-	lockerOnly.IsOwnerReady = e.isAssembled.Load
-	return options
 }
 
 // createComponents makes all components of the Locker, lowest layer first. e.group must have its nodes already.
-// Admission control compares latencies with admissionTimeout to detect overload.
-func (e *Engine) createComponents(admissionTimeout time.Duration, suspensions bootclock.Source) {
+func (e *Engine) createComponents() {
 	group := &e.group
-	group.Clock = bootclock.New(suspensions)
-	group.Admission = admission.New(admissionTimeout)
+	group.Clock = bootclock.New(e.settings.Suspensions)
+	group.Admission = admission.New(e.settings.NodeTimeout)
 
 	proposer := tokens.NewProposer(e.settings.Fencing)
 	admin := fleet.NewAdmin(group, proposer)
@@ -208,16 +179,6 @@ func (e *Engine) createComponents(admissionTimeout time.Duration, suspensions bo
 		e.emitNodeEvent(event.NodeAdded, n.Addr(), nil)
 	}
 	e.isAssembled.Store(true)
-}
-
-// suspensionSource returns the function that tells how long this machine has been suspended. The answer comes
-// from n if n is a simulated node, and otherwise from the operating system.
-func suspensionSource(n node.Node) bootclock.Source {
-	simulated, ok := n.(bootclock.Sleeper)
-	if !ok {
-		return bootclock.System
-	}
-	return func(time.Time) time.Duration { return time.Duration(simulated.Suspended()) }
 }
 
 // OwnClient registers a client that the Locker has made, and that Close must close. It must be called before the

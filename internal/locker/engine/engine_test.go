@@ -15,11 +15,12 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/claim"
 	"github.com/quorumlock/redlock/internal/locker/event"
 	"github.com/quorumlock/redlock/internal/locker/settings"
+	"github.com/quorumlock/redlock/internal/nodeapi"
 	"github.com/quorumlock/redlock/internal/nodeerror"
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/fakenode"
 	"github.com/quorumlock/redlock/quorum"
 
-	"github.com/quorumlock/redlock/internal/protocol"
 	_ "github.com/quorumlock/redlock/internal/test/racecrash" // This lets synctest run under -race.
 )
 
@@ -46,11 +47,17 @@ func runWithEngine(t *testing.T, test func(f *fixture)) {
 		s := settings.Defaults()
 		s.Resolve()
 		s.Events.Observer = f.observe
-		ref := NewWithNodes(Config{
+		config := Config{
 			Settings:           s,
 			NewNodeError:       func(addr string, err error) error { return fmt.Errorf("%s %w", addr, err) },
 			NewUnreleasedError: func(names []string, err error) error { return fmt.Errorf("%v %w", names, err) },
-		}, []node.Node{namedNode("a"), namedNode("b")})
+		}
+		ref, err := New(config, 2, func(i int, options nodeapi.Options) nodeapi.Node {
+			return fakenode.New([]namedNode{"a", "b"}[i], options)
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
 		f.Engine = ref.Engine()
 		defer f.Close()
 		f.assertEvents("[0s node added a <nil> 0s node added b <nil>]")
@@ -184,10 +191,6 @@ func TestEveryOwnedClientIsClosedOnceAndItsErrorReturned(t *testing.T) {
 
 func TestCloseStopsIdleChecksPermanently(t *testing.T) {
 	runWithEngine(t, func(f *fixture) {
-		if f.idle.timer != nil {
-			f.Error("idle checks are scheduled for application-supplied nodes")
-		}
-		f.scheduleIdleCheck()
 		_ = f.Close()
 		f.scheduleIdleCheck()
 		if f.idle.timer.Stop() {

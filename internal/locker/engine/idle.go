@@ -25,12 +25,9 @@ type idleChecks struct {
 	timer *time.Timer
 }
 
-// startIdleChecks does nothing for nodes that the user has supplied. An idle Engine on those has nothing to end.
 func (e *Engine) startIdleChecks(isDropped *atomic.Bool) {
 	e.idle.isDropped = isDropped
-	if len(e.group.OwnedNodes) > 0 {
-		e.scheduleIdleCheck()
-	}
+	e.scheduleIdleCheck()
 }
 
 func (e *Engine) scheduleIdleCheck() {
@@ -60,7 +57,7 @@ func (e *Engine) checkIdle() {
 		e.parts.Fleet.Wait() // This may be the only client that brings a node back after its quarantine.
 	}
 	allRest := true
-	for _, n := range e.group.OwnedNodes {
+	for _, n := range e.group.Nodes {
 		isUnused := isDropped || n.ClientClosed()
 		rests := isUnused && e.isIdle() && n.Rest(e.scheduleIdleCheck)
 		allRest = allRest && rests

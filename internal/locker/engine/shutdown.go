@@ -10,7 +10,7 @@ import (
 
 	"github.com/quorumlock/redlock/internal/locker/claim"
 	"github.com/quorumlock/redlock/internal/locker/event"
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/nodeapi"
 )
 
 // The first Close or Shutdown starts one goroutine, which shuts the Locker down in these steps:
@@ -132,7 +132,7 @@ func (e *Engine) runShutdown() {
 	s.unreleased = e.parts.Claims.Unreleased()
 
 	var closings sync.WaitGroup
-	for _, n := range e.group.OwnedNodes {
+	for _, n := range e.group.Nodes {
 		closings.Go(n.Close)
 	}
 	closings.Wait()
@@ -195,7 +195,7 @@ func (e *Engine) finishReleases() {
 // replies, or until ctx ends.
 func (e *Engine) repeatReleases(ctx context.Context, owed []*claim.Claim) {
 	var flushes sync.WaitGroup
-	for _, n := range e.group.OwnedNodes {
+	for _, n := range e.group.Nodes {
 		flushes.Go(func() { n.Flush(ctx) })
 	}
 	e.parts.Claims.RepeatReleases(ctx, owed)
@@ -221,12 +221,8 @@ func (e *Engine) whileNodesAnswer(parent context.Context) (context.Context, cont
 
 // timeUntilSilence returns how soon all nodes that have work would count as silent, if none answered any more.
 func (e *Engine) timeUntilSilence() time.Duration {
-	if len(e.group.OwnedNodes) == 0 {
-		// A user's nodes show their progress only by their replies.
-		return time.Until(e.parts.Claims.LastProgressAt().Add(e.settings.NodeTimeout))
-	}
 	var longest time.Duration
-	for _, n := range e.group.OwnedNodes {
+	for _, n := range e.group.Nodes {
 		longest = max(longest, time.Until(n.BusyUntil()))
 	}
 	return longest
@@ -241,7 +237,7 @@ func (e *Engine) waitOutOutage() {
 	e.repeatReleasesWhile(e.owesReleases)
 	deadline := time.Now().Add(stragglerWait)
 	e.repeatReleasesWhile(func() bool {
-		return time.Now().Before(deadline) && slices.ContainsFunc(e.group.OwnedNodes, (*node.Redis).HasPendingReleases)
+		return time.Now().Before(deadline) && slices.ContainsFunc(e.group.Nodes, nodeapi.Node.HasPendingReleases)
 	})
 }
 

@@ -43,7 +43,7 @@ func (e *Engine) warnIfGuardIsBypassed(i int) {
 	if e.settings.RestartGuard || !hasAudience {
 		return
 	}
-	n := e.group.OwnedNodes[i]
+	n := e.group.Nodes[i]
 	readEpoch := protocol.Inspect{Key: e.settings.Keys.Namespace.Qualify(keyspace.Epoch)}.Request()
 	n.Send(readEpoch, func(reply protocol.Reply) {
 		epoch, hasEpoch := protocol.ParseEpoch(reply.Holder)
@@ -79,7 +79,7 @@ func (e *Engine) explainWaitIfAllNodesAreNew(i int, state error) {
 	if allAreNew := e.warnings.recordNodeState(i, state, e.group.Size()); !allAreNew {
 		return
 	}
-	age, _ := e.group.OwnedNodes[i].NewFor()
+	age, _ := e.group.Nodes[i].NewFor()
 	headStart := max(0, age.Truncate(time.Second)-time.Second) // It begins with the first periodic check.
 	wait := e.parts.Fleet.QuarantineDuration().Round(100*time.Millisecond) - headStart
 	if wait > 0 {

@@ -187,7 +187,7 @@ func (a *Admin) longestVouchLife() time.Duration {
 // QuarantineDuration returns how long a new node has no vote if it is not bootstrapped.
 func (a *Admin) QuarantineDuration() time.Duration {
 	var longestLag time.Duration
-	for _, n := range a.group.OwnedNodes {
+	for _, n := range a.group.Nodes {
 		longestLag = max(longestLag, n.ExpectedLag())
 	}
 	return max(a.group.MaxTTL(), a.group.Settings.MinQuarantine) + longestLag

@@ -45,7 +45,7 @@ func (a *Admin) Rejoin() {
 	ctx, cancel := context.WithTimeout(context.Background(), 8*a.group.Settings.NodeTimeout)
 	defer cancel()
 	var rejoins sync.WaitGroup
-	for i, n := range a.group.OwnedNodes {
+	for i, n := range a.group.Nodes {
 		rejoins.Go(func() {
 			// If n needs to catch up, it has started the job already: its callback OnNeedsCatchUp calls CatchUp.
 			if needsCatchUp := n.Rejoin(ctx); needsCatchUp {

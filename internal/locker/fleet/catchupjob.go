@@ -176,10 +176,10 @@ func (a *Admin) planCatchUp(i int) (catchUpPlan, bool) {
 // counters of nodes that vote do not count, because the nodes of a new fleet catch up one after the other.
 func (a *Admin) looksNew(markReplies []protocol.MarkReply) bool {
 	hasOldCounters := func(mark protocol.MarkReply) bool { return !mark.CaughtUp && mark.HighestCounter > 0 }
-	if len(a.group.OwnedNodes) == 0 || slices.ContainsFunc(markReplies, hasOldCounters) {
+	if slices.ContainsFunc(markReplies, hasOldCounters) {
 		return false
 	}
-	_, isNew := a.group.OwnedNodes[0].NewFor()
+	_, isNew := a.group.Nodes[0].NewFor()
 	return isNew
 }
 

@@ -18,9 +18,9 @@ import (
 // A wrong list of nodes is always an error. Servers that cannot vote are an error only if the rest do not form
 // a majority. Otherwise the Locker works without them, as it would if they had failed later.
 func (a *Admin) CheckNodes() error {
-	results := make([]error, len(a.group.OwnedNodes))
+	results := make([]error, len(a.group.Nodes))
 	var checks sync.WaitGroup
-	for i, n := range a.group.OwnedNodes {
+	for i, n := range a.group.Nodes {
 		checks.Go(func() { results[i] = n.Check(context.Background()) })
 	}
 	checks.Wait()
@@ -37,7 +37,7 @@ func (a *Admin) CheckNodes() error {
 			listIsWrong = true
 		}
 		if duplicate || errors.Is(err, nodeerror.ErrReplica) || errors.Is(err, nodeerror.ErrConfig) {
-			faults = append(faults, a.group.NewNodeError(a.group.OwnedNodes[i].Addr(), err))
+			faults = append(faults, a.group.NewNodeError(a.group.Nodes[i].Addr(), err))
 		}
 	}
 	if listIsWrong || !a.hasMajorityWithout(len(faults)) {

@@ -14,6 +14,7 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/tokens"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/wire"
+	"github.com/quorumlock/redlock/internal/test/fakenode"
 	"github.com/quorumlock/redlock/internal/test/model"
 	"github.com/quorumlock/redlock/quorum"
 
@@ -130,7 +131,7 @@ func runWithModelNodes(t *testing.T, f func(t *testing.T, admin *Admin, nodes []
 			n.Publish = func(_, _ string) bool { return false }
 			n.execute(protocol.Vouch{Identity: n.Identity, Floor: 1, MaxTTL: quarantine}.Request())
 			nodes = append(nodes, n)
-			group.Nodes = append(group.Nodes, n)
+			group.Nodes = append(group.Nodes, fakenode.WithMaxTTL(n, options.MaxTTL))
 		}
 		f(t, NewAdmin(group, tokens.NewProposer(true)), nodes)
 	})

@@ -109,9 +109,7 @@ func (a *Admin) Wait() {
 func (a *Admin) askNode(i int, req protocol.Request) protocol.Reply {
 	replies := make(chan protocol.Reply, 1)
 	a.group.Nodes[i].Send(req, func(reply protocol.Reply) { replies <- reply })
-	reply := <-replies
-	protocol.ReplaceIfVoteless(&reply)
-	return reply
+	return <-replies
 }
 
 // askAll sends the same request to every node. It returns ErrNoQuorum unless every node answers.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/fakenode"
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
@@ -38,7 +39,7 @@ func (unresponsiveNode) Send(_ protocol.Request, done func(protocol.Reply)) { do
 func TestPlaceholderIsCopiedAndNodeVotesWhileAnotherIsDown(t *testing.T) {
 	runWithModelNodes(t, func(t *testing.T, admin *Admin, nodes []*modelNode) {
 		leavePlaceholder(dailyJob, nodes...)
-		admin.group.Nodes[2] = unresponsiveNode{}
+		replaceNode(admin, 2, unresponsiveNode{})
 		nodes[0].restartEmpty()
 		time.Sleep(quarantine)
 		<-admin.CatchUp(0)
@@ -187,7 +188,7 @@ func (n *flakyNode) Send(req protocol.Request, done func(protocol.Reply)) {
 func TestFinalCopyOfPlaceholdersReadsNoPageIfTheTargetRejectsIt(t *testing.T) {
 	runWithModelNodes(t, func(t *testing.T, admin *Admin, nodes []*modelNode) {
 		leavePlaceholder(dailyJob, nodes...)
-		admin.group.Nodes[0] = &flakyNode{modelNode: nodes[0], op: protocol.OpCopyPlaceholders}
+		replaceNode(admin, 0, &flakyNode{modelNode: nodes[0], op: protocol.OpCopyPlaceholders})
 		nodes[0].beforePage(1, func() { t.Error("the copy has read a page") })
 		err := admin.copyPlaceholders(placeholderPlan{target: 0, sources: []int{0}, isFinal: true})
 		require.Equal(t, "the copy has failed", err != nil, true)
@@ -200,7 +201,7 @@ func TestPlaceholderIsCopiedFromASourceThatMissesTheFirstPass(t *testing.T) {
 		leavePlaceholder("other", nodes...)
 		nodes[0].restartEmpty()
 		time.Sleep(quarantine)
-		admin.group.Nodes[1] = &flakyNode{modelNode: nodes[1], op: protocol.OpMark}
+		replaceNode(admin, 1, &flakyNode{modelNode: nodes[1], op: protocol.OpMark})
 		<-admin.CatchUp(0)
 		require.Equal(t, "votes", nodes[0].votes(), true)
 		require.Equal(t, "has the placeholder", nodes[0].hasPlaceholder(dailyJob), true)
@@ -213,7 +214,7 @@ func TestPlaceholderIsNotCopiedIfItsKeyHasAnotherHolder(t *testing.T) {
 			leavePlaceholder(dailyJob, nodes[2])
 			nodes[1].Put(dailyJob, "holder", time.Minute)
 			if !holderIsReported {
-				admin.group.Nodes[1] = &flakyNode{modelNode: nodes[1], op: protocol.OpInspect}
+				replaceNode(admin, 1, &flakyNode{modelNode: nodes[1], op: protocol.OpInspect})
 			}
 			nodes[0].restartEmpty()
 			time.Sleep(quarantine)
@@ -242,10 +243,10 @@ func TestPlaceholderIsCopiedDespiteTheValuesOfFailingAttempts(t *testing.T) {
 	runWithModelNodes(t, func(t *testing.T, admin *Admin, nodes []*modelNode) {
 		leavePlaceholder(dailyJob, nodes[2])
 		attempts := 0
-		admin.group.Nodes[1] = hookedNode{nodes[1], protocol.OpInspect, func() {
+		replaceNode(admin, 1, hookedNode{nodes[1], protocol.OpInspect, func() {
 			attempts++
 			nodes[1].Put(dailyJob, strconv.Itoa(attempts), time.Second)
-		}}
+		}})
 		nodes[0].restartEmpty()
 		time.Sleep(quarantine)
 		<-admin.CatchUp(0)
@@ -283,12 +284,17 @@ func TestCatchUpWaitsOneNodeTimeoutForAllFinalCopies(t *testing.T) {
 		leavePlaceholder(dailyJob, nodes...)
 		nodes[0].restartEmpty()
 		time.Sleep(quarantine)
-		admin.group.Nodes[0] = hookedNode{nodes[0], protocol.OpCopyPlaceholders, func() { time.Sleep(time.Second) }}
-		admin.group.Nodes[1] = &flakyNode{modelNode: nodes[1], op: protocol.OpMark}
+		replaceNode(admin, 0, hookedNode{nodes[0], protocol.OpCopyPlaceholders, func() { time.Sleep(time.Second) }})
+		replaceNode(admin, 1, &flakyNode{modelNode: nodes[1], op: protocol.OpMark})
 		began := time.Now()
 		<-admin.CatchUp(0)
 		// The second node timeout is the pause between the two passes.
 		require.Equal(t, "delay", time.Since(began), 2*admin.group.Settings.NodeTimeout)
 		admin.Wait()
 	})
+}
+
+// replaceNode sends the requests for node i to sender.
+func replaceNode(admin *Admin, i int, sender fakenode.Sender) {
+	admin.group.Nodes[i] = fakenode.WithMaxTTL(sender, admin.group.Settings.MaxTTL)
 }

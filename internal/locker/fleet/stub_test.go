@@ -20,6 +20,7 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/tokens"
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/fakenode"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -159,7 +160,7 @@ func newStubFleet(size int) *stubFleet {
 		name := "node" + strconv.Itoa(i)
 		n := &stubNode{fleet: f, name: name, identity: "data of " + name, state: protocol.StateBlank, replyByOp: map[protocol.Op]protocol.Reply{}}
 		f.nodes = append(f.nodes, n)
-		group.Nodes = append(group.Nodes, n)
+		group.Nodes = append(group.Nodes, fakenode.WithMaxTTL(n, options.MaxTTL))
 	}
 	f.Admin = NewAdmin(group, tokens.NewProposer(true))
 	return f

@@ -5,35 +5,27 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/quorumlock/redlock/internal/locker/bootclock"
+	"github.com/quorumlock/redlock/internal/locker/settings"
+	"github.com/quorumlock/redlock/internal/test/fakenode"
 	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/multilock"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 )
-
-// clockWatchingNode calls onClockRead whenever its Locker reads the clock, as it does before it holds each lock.
-type clockWatchingNode struct {
-	grantingNode
-	onClockRead func()
-}
-
-func (n *clockWatchingNode) Suspended() bootclock.Asleep {
-	if n.onClockRead != nil {
-		n.onClockRead()
-	}
-	return 0
-}
 
 // Close can begin between two members of a multi-lock. Nobody receives the first one, so nobody would unlock it.
 func TestCloseRollsBackAHalfGrantedMultiLock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		only := new(clockWatchingNode)
-		locker, err := redlock.NewNodes([]node.Node{only})
+		// The Locker reads the clock before it holds each lock.
+		onClockRead := func() {}
+		watchClock := settings.WithSuspensions[redlock.Option](func(time.Time) time.Duration {
+			onClockRead()
+			return 0
+		})
+		locker, err := redlock.NewClients(fakenode.Clients(new(grantingNode)), watchClock)
 		require.NoError(t, err)
 		internals := internalsOf(locker)
 		closed := make(chan error)
-		only.onClockRead = func() {
+		onClockRead = func() {
 			if !internals.Group.Closed() && len(internals.Held.Locks()) == 1 {
 				go func() { closed <- locker.Close() }()
 				<-internals.Group.Closing

@@ -214,7 +214,6 @@ func TestOnlyUnlockSendsItsReleaseDirectly(t *testing.T) {
 		}, false},
 	} {
 		runWithLocker(t, title, func(f *fixture) {
-			internalsOf(f.locker).Group.SendsDirectly = true
 			row.end(f, f.mustLock("x"))
 			require.Equal(f, "direct", protocol.AllowsDirectSend(&f.requests(isRelease)[0].Request), row.want)
 		})

@@ -12,11 +12,12 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/quorumlock/redlock/internal/locker/bootclock"
 	"github.com/quorumlock/redlock/internal/locker/held"
 	"github.com/quorumlock/redlock/internal/locker/settings"
+	"github.com/quorumlock/redlock/internal/nodeapi"
 	"github.com/quorumlock/redlock/internal/opaque"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/fakenode"
 	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
@@ -110,10 +111,14 @@ func runWithLocker(t *testing.T, title string, test func(f *fixture), opts ...re
 			logger := slog.New(slog.NewTextHandler(&f.log, &slog.HandlerOptions{Level: slog.LevelDebug}))
 			defaults := []redlock.Option{
 				redlock.WithMaxTTL(time.Hour), redlock.WithDrift(0), redlock.WithObserver(f.observe), redlock.WithLogger(logger),
-				redlock.WithRetry(func(int) time.Duration { return sec }),
+				redlock.WithRetry(func(int) time.Duration { return sec }), settings.WithSuspensions[redlock.Option](f.suspendedFor),
 			}
+			only := fakenode.Client(func(options nodeapi.Options) nodeapi.Node {
+				options.MaxTTL = shortTTL
+				return fakenode.New(f, options)
+			})
 			var err error
-			f.locker, err = redlock.NewNodes([]node.Node{f}, append(defaults, opts...)...)
+			f.locker, err = redlock.NewClients([]node.Client{only}, append(defaults, opts...)...)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -155,10 +160,10 @@ func (f *fixture) Send(req protocol.Request, done func(protocol.Reply)) {
 	}
 }
 
-func (f *fixture) Suspended() bootclock.Asleep {
+func (f *fixture) suspendedFor(time.Time) time.Duration {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return bootclock.Asleep(f.suspended)
+	return f.suspended
 }
 
 func (f *fixture) suspend(d time.Duration) {

@@ -15,8 +15,8 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/held"
 	"github.com/quorumlock/redlock/internal/opaque"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/fakenode"
 	"github.com/quorumlock/redlock/internal/test/holders"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 	"github.com/quorumlock/redlock/redlock"
 )
@@ -52,7 +52,7 @@ func (n *grantingNode) Send(req protocol.Request, done func(protocol.Reply)) {
 // newGrantingLocker returns a Locker on three grantingNodes. Node i takes i+1 times the given delay for a release.
 func newGrantingLocker(tb testing.TB, releaseDelay time.Duration, opts ...redlock.Option) (*redlock.Locker, []*grantingNode) {
 	n := []*grantingNode{{releaseDelay: releaseDelay}, {releaseDelay: 2 * releaseDelay}, {releaseDelay: 3 * releaseDelay}}
-	locker, err := redlock.NewNodes([]node.Node{n[0], n[1], n[2]}, opts...)
+	locker, err := redlock.NewClients(fakenode.Clients(n...), opts...)
 	if err != nil {
 		tb.Fatal(err)
 	}

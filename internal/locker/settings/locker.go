@@ -17,6 +17,7 @@ import (
 	"github.com/quorumlock/redlock/internal/excerpt"
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/limits"
+	"github.com/quorumlock/redlock/internal/locker/bootclock"
 	"github.com/quorumlock/redlock/internal/locker/event"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/quorum"
@@ -75,14 +76,24 @@ type Locker struct {
 	// TTLLimit is the longest TTL that a lock may ask for. It is Forever without WithMaxTTL.
 	TTLLimit time.Duration
 
-	// NeedsTTLLimit is true if the TTLLimit applies even without WithMaxTTL, because the nodes are the user's own.
-	NeedsTTLLimit bool
-
 	// Backoff returns the pause after a failed attempt. Attempts are counted from 1.
 	Backoff func(attempt int) time.Duration
 
 	// NodeNames are the names of the nodes in errors and events. If it is nil, their addresses are used.
 	NodeNames []string
+
+	// Suspensions tells how long the machine has been suspended. Only a simulation replaces it.
+	Suspensions bootclock.Source
+}
+
+// WithSuspensions returns the redlock.Option that sets Suspensions. It is generic because the argument of an option has a
+// private type.
+func WithSuspensions[Option ~func(*Config), Config ~struct{ Locker }](source bootclock.Source) Option {
+	return func(config *Config) {
+		changed := struct{ Locker }(*config)
+		changed.Suspensions = source
+		*config = Config(changed)
+	}
 }
 
 // Defaults returns the settings of a Locker before any option is applied.
@@ -95,6 +106,7 @@ func Defaults() Locker {
 		Fencing:       true,
 		Group:         Group{Count: 1},
 		Backoff:       defaultBackoff,
+		Suspensions:   bootclock.System,
 		Events:        event.Emitter{Logger: slog.New(slog.DiscardHandler)},
 	}
 }
@@ -196,12 +208,6 @@ func (s *Locker) IsBrief(ttl time.Duration) bool { return ttl-s.Drift(ttl) <= 2*
 func (s *Locker) CheckLockTTL(option string, ttl time.Duration) []error {
 	if ttl <= 0 {
 		return []error{fmt.Errorf("%s %v: must be positive", option, ttl)}
-	}
-	if ttl > s.TTLLimit && s.NeedsTTLLimit {
-		return []error{fmt.Errorf(
-			"%s %v is above the MaxTTL of %v, which is the limit for a Locker created with NewNodes: "+
-				"increase the limit with WithMaxTTL, up to the MaxTTL of the nodes",
-			option, ttl, s.TTLLimit)}
 	}
 	if ttl > s.TTLLimit {
 		return []error{aboveLimitError(option, ttl, s.TTLLimit)}

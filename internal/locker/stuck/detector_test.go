@@ -11,10 +11,10 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/bootclock"
 	"github.com/quorumlock/redlock/internal/locker/broadcast"
 	"github.com/quorumlock/redlock/internal/locker/settings"
-	"github.com/quorumlock/redlock/internal/test/require"
-	"github.com/quorumlock/redlock/node"
-
+	"github.com/quorumlock/redlock/internal/nodeapi"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/require"
+
 	_ "github.com/quorumlock/redlock/internal/test/racecrash" // This lets synctest run under -race.
 )
 
@@ -38,7 +38,7 @@ func runWithDetector(t *testing.T, title string, test func(f *fixture)) {
 			s := settings.Defaults()
 			s.Events.Logger = slog.New(slog.NewTextHandler(&f.output, nil))
 			clock := bootclock.New(func(time.Time) time.Duration { return 0 })
-			f.Detector = NewDetector(&broadcast.Group{Settings: &s, Clock: clock, Nodes: make([]node.Node, 3)}, "own")
+			f.Detector = NewDetector(&broadcast.Group{Settings: &s, Clock: clock, Nodes: make([]nodeapi.Node, 3)}, "own")
 			test(f)
 		})
 	})

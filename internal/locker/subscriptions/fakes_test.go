@@ -11,6 +11,7 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/broadcast"
 	"github.com/quorumlock/redlock/internal/locker/settings"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/fakenode"
 	_ "github.com/quorumlock/redlock/internal/test/racecrash" // This lets synctest run under -race.
 	"github.com/quorumlock/redlock/quorum"
 )
@@ -102,7 +103,7 @@ func runWithManager(t *testing.T, test func(f *fixture)) {
 		group := &broadcast.Group{Settings: &settings.Locker{NodeTimeout: nodeTimeout, MaxTTL: maxTTL}}
 		for i := range f.nodes {
 			f.nodes[i] = &fakeNode{echoDelay: 5 * ms}
-			group.Nodes = append(group.Nodes, f.nodes[i])
+			group.Nodes = append(group.Nodes, fakenode.WithMaxTTL(f.nodes[i], maxTTL))
 		}
 		f.Manager = NewManager(group)
 		f.SetListeners(&f.waiting, func() { f.majorityReports.Add(1) })

@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/locker/broadcast"
+	"github.com/quorumlock/redlock/internal/nodeapi"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -26,7 +26,7 @@ const (
 func (m *Manager) RelayIfStranded(release *broadcast.Broadcast, mayHaveValue func(i int) bool) {
 	votes := release.Tally().Votes
 	isStranded := false
-	var reachable []node.Node
+	var reachable []nodeapi.Node
 	for i, vote := range votes {
 		if vote != quorum.Unknown {
 			reachable = append(reachable, m.group.Nodes[i])
@@ -37,14 +37,11 @@ func (m *Manager) RelayIfStranded(release *broadcast.Broadcast, mayHaveValue fun
 	if !isStranded || len(reachable) == 0 || m.relaysUnderWay.Load() >= maxRelaysUnderWay {
 		return
 	}
-	if len(m.group.OwnedNodes) == 0 && !m.Subscribed() {
-		return // A user's nodes may know nothing of queues.
-	}
 	m.relaysUnderWay.Add(1)
 	m.sendRelay(protocol.Relay{Key: release.Request.Key, Value: release.Request.Value}, reachable, relayRepeats)
 }
 
-func (m *Manager) sendRelay(relay protocol.Relay, through []node.Node, repeats int) {
+func (m *Manager) sendRelay(relay protocol.Relay, through []nodeapi.Node, repeats int) {
 	for _, n := range through {
 		n.Send(relay.Request(), func(protocol.Reply) {})
 	}

@@ -22,7 +22,6 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/broadcast"
 	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 )
 
 const (
@@ -158,13 +157,9 @@ func (m *Manager) subscribeLocked() {
 	up := make([]bool, m.group.Size())
 	m.isSubscribedByNode = up
 	for i, n := range m.group.Nodes {
-		listener, ok := n.(node.Listener)
-		if !ok {
-			continue
-		}
 		onMessage := func(message protocol.Message) { m.dispatch(i, message) }
 		onStateChange := func(isUp bool) { m.recordSubscriptionState(up, i, isUp) }
-		stop, ok := listener.Listen(m.lockerID, onMessage, onStateChange)
+		stop, ok := n.Listen(m.lockerID, onMessage, onStateChange)
 		if ok {
 			m.unsubscribeFuncs = append(m.unsubscribeFuncs, stop)
 		}

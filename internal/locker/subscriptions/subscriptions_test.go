@@ -8,7 +8,6 @@ import (
 
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/node"
 )
 
 func TestSubscriptionsLastFromTheFirstRetainUntilIdleAfterTheLastRelease(t *testing.T) {
@@ -33,21 +32,13 @@ func TestSubscriptionsLastFromTheFirstRetainUntilIdleAfterTheLastRelease(t *test
 }
 
 func TestNoNodeIsSubscribedToIfOneCannotSendMessages(t *testing.T) {
-	faults := map[string]func(*fixture){
-		"Listen fails": func(f *fixture) { f.nodes[1].cannotListen = true },
-		"no Listen":    func(f *fixture) { f.group.Nodes[1] = struct{ node.Node }{f.nodes[1]} },
-	}
-	for name, fault := range faults {
-		t.Run(name, func(t *testing.T) {
-			runWithManager(t, func(f *fixture) {
-				fault(f)
-				f.Retain()
-				f.Retain()
-				f.assertSubscriptions(subscriptionCounts{opened: 1, open: 0})
-				f.assertAwaitReady(awaitCase{maxWait: time.Hour, ready: false, takes: 0})
-			})
-		})
-	}
+	runWithManager(t, func(f *fixture) {
+		f.nodes[1].cannotListen = true
+		f.Retain()
+		f.Retain()
+		f.assertSubscriptions(subscriptionCounts{opened: 1, open: 0})
+		f.assertAwaitReady(awaitCase{maxWait: time.Hour, ready: false, takes: 0})
+	})
 }
 
 func TestMajorityIsReportedEachTimeThatItIsReached(t *testing.T) {

@@ -156,12 +156,8 @@ func (w *world) actAsExternalClient(name, verb string, s *scenario.Step) {
 		value = lockerID(name)
 	}
 	if verb == "stands" {
-		ticket := uint64(w.now.UnixMicro())
-		req := protocol.Request{Op: protocol.OpEnter, Key: topic.Key, Value: value, TTL: ttl, Token: ticket, Live: lifetime}
-		if !topic.isLock() {
-			req.Op = protocol.OpSlots
-			req.Slots = topic.Slots
-		}
+		entry := protocol.QueueEntry{Waiter: protocol.WaiterName(value, ttl), Ticket: uint64(w.now.UnixMicro()), Live: lifetime}
+		req := protocol.Poll{Key: topic.Key, SlotCount: topic.Slots, LockerID: lockerID(name), Entries: []protocol.QueueEntry{entry}}.Request()
 		for _, i := range indexes {
 			w.answer(i, req)
 		}

@@ -27,7 +27,6 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/subscriptions"
 	"github.com/quorumlock/redlock/internal/locker/tokens"
 	"github.com/quorumlock/redlock/internal/locker/waiting"
-	"github.com/quorumlock/redlock/internal/locker/waitqueue/polladapter"
 	"github.com/quorumlock/redlock/internal/protocol"
 )
 
@@ -213,10 +212,6 @@ func (d *Driver) wakeLocked(fromMachine waiting.Wakeup) {
 	wakeup := Wakeup{Wakeup: fromMachine}
 	if wakeup.Grant != nil {
 		wakeup.Claim = d.deps.Claims.FromGrant(wakeup.Grant)
-		// A node without Poll may delete the key together with the call's queue entry, unless its value is replaced.
-		if polladapter.AnyLacksPoll(d.deps.Group.Nodes) {
-			wakeup.Grant.UsableUnchanged = false
-		}
 	}
 	if wakeup.Claim != nil {
 		d.callsGivenKeys[wakeup.Call] = struct{}{}

@@ -18,6 +18,7 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/tokens"
 	"github.com/quorumlock/redlock/internal/locker/waiting"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/fakenode"
 	_ "github.com/quorumlock/redlock/internal/test/racecrash" // This lets synctest run under -race.
 	"github.com/quorumlock/redlock/quorum"
 )
@@ -118,7 +119,7 @@ func newFixture(t *testing.T) *fixture {
 	group := &broadcast.Group{Settings: &lockerSettings, Clock: bootclock.New(neverSuspended), Admission: f.limiter}
 	for i := range f.nodes {
 		f.nodes[i] = new(fakeNode)
-		group.Nodes = append(group.Nodes, f.nodes[i])
+		group.Nodes = append(group.Nodes, fakenode.WithMaxTTL(f.nodes[i], lockerSettings.MaxTTL))
 	}
 	deps := Dependencies{Group: group, Tokens: tokens.NewProposer(true), Subscriptions: subscriptions.NewManager(group)}
 	deps.Fleet = fleet.NewAdmin(group, deps.Tokens)

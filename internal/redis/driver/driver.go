@@ -28,20 +28,6 @@ type WriteReporter interface {
 	Tell(onWrite func())
 }
 
-// ReceiptCarrier is a Client whose results come from the library's scripts, and so must have their receipts (R21). A user's
-// own Client need not be one, because it may imitate the results of an earlier release.
-type ReceiptCarrier interface {
-	CarriesReceipts()
-}
-
-// NewReceipt returns the receipt for the next command that is sent through a client.
-func NewReceipt(client Client) wire.Receipt {
-	if _, ok := client.(ReceiptCarrier); ok {
-		return wire.NewReceipt()
-	}
-	return wire.NoReceipt
-}
-
 // UnpooledConnector is a Client that can open a new connection on demand. Its ordinary Connect may reuse
 // an old one.
 type UnpooledConnector interface {

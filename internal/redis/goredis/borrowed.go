@@ -122,9 +122,6 @@ func (b *borrowedClient) Target() driver.Target {
 
 func (b *borrowedClient) Connect() driver.Conn { return borrowedConn{owner: b} }
 
-// CarriesReceipts implements driver.ReceiptCarrier.
-func (*borrowedClient) CarriesReceipts() {}
-
 // Closed always reports false, because a wrapper may have replaced the client that the application has closed. If it
 // has not, the next request fails.
 func (b *borrowedClient) Closed() bool { return false }

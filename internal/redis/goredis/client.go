@@ -235,9 +235,6 @@ func (c *ownConnectionsClient) dialForSubscription(ctx context.Context, network,
 
 func (c *ownConnectionsClient) Target() driver.Target { return c.target }
 
-// CarriesReceipts implements driver.ReceiptCarrier.
-func (*ownConnectionsClient) CarriesReceipts() {}
-
 // Duplicate implements driver.Duplicator.
 func (c *ownConnectionsClient) Duplicate() driver.Client {
 	duplicate := newOwnConnectionsClient(c.userClient, c.programHooks, c.timeout, 0)

@@ -11,7 +11,7 @@ import (
 type programHooks struct {
 	list []redis.Hook
 	// areUnreadable says that this version of go-redis does not show them. Only those for pipelines run then. The
-	// constructors of a Locker refuse such a client, but node.New cannot return an error.
+	// constructors of a Locker refuse such a client, but New cannot return an error.
 	areUnreadable bool
 }
 

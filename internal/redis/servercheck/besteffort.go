@@ -29,7 +29,7 @@ func DescribeForBestEffort(ctx context.Context, conn driver.Conn, namespace keys
 	}
 	for i, command := range commands {
 		// Best effort also takes a proxy that answers each INFO with its section "server".
-		if command[1] != "replication" && IsStray(conn, command, results[i]) {
+		if command[1] != "replication" && IsStray(command, results[i]) {
 			return Description{}, nodeerror.ErrStrayReply
 		}
 	}

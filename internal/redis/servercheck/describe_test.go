@@ -54,8 +54,6 @@ func nameOf(command []any) string {
 
 func (fakeServer) Close(bool) {}
 
-func (fakeServer) ChecksReplies() bool { return true }
-
 func (s fakeServer) Do(_ context.Context, commands [][]any, results []wire.Result) error {
 	for i, command := range commands {
 		results[i] = s[nameOf(command)]

@@ -24,7 +24,7 @@ func queryWithOptionalCommands(ctx context.Context, conn driver.Conn, requiredCo
 	values := make([]any, len(commands))
 	err := conn.Do(ctx, commands, results)
 	for i, result := range results {
-		if IsStray(conn, commands[i], result) {
+		if IsStray(commands[i], result) {
 			return values, nodeerror.ErrStrayReply
 		}
 	}

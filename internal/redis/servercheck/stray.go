@@ -5,15 +5,13 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quorumlock/redlock/internal/redis/driver"
 	"github.com/quorumlock/redlock/internal/redis/wire"
 )
 
 // IsStray reports whether the result of a command without a receipt is plainly that of another (R21). Such a result could
-// make a server look safer than it is. The results of a user's own client are not checked.
-func IsStray(conn driver.Conn, command []any, result wire.Result) bool {
-	checked, ok := conn.(interface{ ChecksReplies() bool })
-	if !ok || !checked.ChecksReplies() || result.Value == nil {
+// make a server look safer than it is.
+func IsStray(command []any, result wire.Result) bool {
+	if result.Value == nil {
 		return false
 	}
 	text, isText := result.Value.(string)

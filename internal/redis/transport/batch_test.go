@@ -10,9 +10,9 @@ import (
 	"time"
 	"weak"
 
+	"github.com/quorumlock/redlock/internal/nodeapi/peers"
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/internal/redis/transport/peers"
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 

@@ -20,8 +20,6 @@ func (c directClient) Connect() driver.Conn {
 	return directConn{c.Client.Connect().(driver.DirectConn)}
 }
 
-func (directClient) CarriesReceipts() {}
-
 type directConn struct{ driver.DirectConn }
 
 func (directConn) CanExchangeDirectly() bool { return true }

@@ -53,6 +53,6 @@
 // access to the mutex, such as deadlines and sendQueues, omit the suffix but are guarded too.
 //
 // The lock order is Router.shardsMu, Node.mu, and then the mutexes of peers.
-// Callbacks run after Node.mu is released (callbacks.go), except for Node.onWake, Options.onSilence and
+// Callbacks run after Node.mu is released (callbacks.go), except for Node.onWake, shardHooks.onSilence and
 // Options.IsOwnerReady.
 package transport

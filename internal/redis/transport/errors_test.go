@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/nodeapi"
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/driver"
@@ -77,7 +78,11 @@ func (stubConn) Close(bool) {}
 func (answers stubConn) Do(_ context.Context, commands [][]any, results []wire.Result) error {
 	for i, words := range commands {
 		results[i].Value = answers[fmt.Sprint(words[0], " ", words[1])]
-		if results[i].Value == nil {
+		switch {
+		case results[i].Value != nil:
+		case words[0] == "info":
+			results[i].Value = ""
+		default:
 			results[i].Value = []any{} // This tells the handshake that no command is missing.
 		}
 	}
@@ -96,7 +101,7 @@ func TestServersWithoutIdentity(t *testing.T) {
 	} {
 		answers["info server"] = "run_id:1\r\n"
 		for _, guard := range []bool{true, false} {
-			node := New(stubClient{answers: answers}, Options{Timeout: realNodeTimeout, Rules: protocol.Rules{Guard: guard, MaxTTL: time.Minute, N: 1}})
+			node := New(stubClient{answers: answers}, nodeapi.Options{Timeout: realNodeTimeout, Rules: protocol.Rules{Guard: guard, MaxTTL: time.Minute, N: 1}})
 			defer node.Close()
 			f := &nodeFixture{testEnv: &testEnv{t: t}, Node: node}
 			f.run(`canguard -> config "WithBestEffort"`)
@@ -130,7 +135,7 @@ func (closedConn) Do(context.Context, [][]any, []wire.Result) error { return io.
 func TestClosedConnectionsOfThePoolAreSkipped(t *testing.T) {
 	t.Parallel()
 	pool := stalePool{stubClient: stubClient{answers: stubConn{"info replication": "role:master\r\n"}}, closedCount: new(int)}
-	n := New(pool, Options{Timeout: realNodeTimeout})
+	n := New(pool, nodeapi.Options{Timeout: realNodeTimeout})
 	defer n.Close()
 	require.Equal(t, "the first check", n.Check(t.Context()), nil)
 	*pool.closedCount = 2

@@ -10,9 +10,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/nodeapi"
+	"github.com/quorumlock/redlock/internal/nodeapi/peers"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/driver"
-	"github.com/quorumlock/redlock/internal/redis/transport/peers"
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
@@ -68,7 +69,7 @@ func newFakeFixture(env *testEnv, master *fakeServer, settings string) *fakeFixt
 	f.published = make(chan string)
 	f.interrupts = make(chan struct{})
 	f.masterOfKey = make(map[string]string)
-	o := Options{Timeout: nodeTimeout, Name: master.runID, Rules: protocol.Rules{MaxTTL: time.Minute, N: 3}}
+	o := nodeapi.Options{Timeout: nodeTimeout, Name: master.runID, Rules: protocol.Rules{MaxTTL: time.Minute, N: 3}}
 	target := &f.clientTarget
 	var kind string
 	var peer, watching, noCallbacks bool
@@ -99,7 +100,7 @@ func newFakeFixture(env *testEnv, master *fakeServer, settings string) *fakeFixt
 	return f
 }
 
-func (f *fakeFixture) recordCallbacks(o *Options) {
+func (f *fakeFixture) recordCallbacks(o *nodeapi.Options) {
 	recordIn := func(errs *recorder[error]) func(string, error) {
 		return func(addr string, err error) {
 			if addr != f.master.runID {

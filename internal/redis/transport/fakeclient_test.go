@@ -11,6 +11,7 @@ import (
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/redis/driver"
 	"github.com/quorumlock/redlock/internal/redis/wire"
+	"github.com/quorumlock/redlock/internal/test/model"
 )
 
 // fakeClient is a driver.Client that records calls as events of its fixture.
@@ -107,7 +108,7 @@ func (c *fakeConn) Do(ctx context.Context, commands [][]any, results []wire.Resu
 				pipeline.requestNames = append(pipeline.requestNames, event.name)
 			}
 		}
-		results[i] = c.execute(ctx, events)
+		results[i] = withReceipt(words, c.execute(ctx, events))
 		if err := results[i].Err; !nodeerror.ServerReplied(err) {
 			return err
 		}
@@ -135,6 +136,23 @@ func (c *fakeConn) execute(ctx context.Context, events []fakeEvent) wire.Result 
 		return wire.Result{Value: values}
 	}
 	return wire.Result{Value: values[0]}
+}
+
+// withReceipt adds the receipt of a command to its result, as receipt.lua does.
+func withReceipt(words []any, result wire.Result) wire.Result {
+	command, isRequest := wire.ParseCommand(words)
+	isRollCall := !isRequest && words[0] == "eval" && wire.ReceiptOf(words) < wire.NoReceipt
+	switch {
+	case result.Value == nil, !isRequest && !isRollCall:
+		return result
+	case isRollCall:
+		return wire.Result{Value: []any{int64(wire.ReceiptOf(words)), result.Value}}
+	}
+	answers := []any{result.Value}
+	if wire.TakesSeveralLocks(command.Op) {
+		answers = result.Value.([]any)
+	}
+	return wire.Result{Value: model.WithReceipt(wire.ReceiptOf(words), command, answers)}
 }
 
 // wait simulates a slow reply. The socket times out just after its deadline, so that it never races with one of the

@@ -85,6 +85,8 @@ func (s *fakeServer) nextReply(command fakeEvent) (reply any, delay time.Duratio
 	switch {
 	case command.name == "time":
 		return []any{time.Now().Unix(), 0}, delay
+	case len(replies) == 0 && strings.HasPrefix(command.name, "script with"):
+		return int64(len(wire.KeysOf(command.words))), delay
 	case len(replies) == 0:
 		return resultGranted, delay
 	case len(replies) > 1:

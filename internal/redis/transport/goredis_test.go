@@ -9,6 +9,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/auth"
 
+	"github.com/quorumlock/redlock/internal/nodeapi"
 	"github.com/quorumlock/redlock/internal/redis/goredis"
 	"github.com/quorumlock/redlock/internal/redis/goredis/userclient"
 	"github.com/quorumlock/redlock/internal/test/require"
@@ -116,7 +117,7 @@ func TestIdleConnectionWasClosed(t *testing.T) {
 	}
 }
 
-// A node is named after Options.Name or its address. If the client has no address, the name is the kind of client and
+// A node is named after nodeapi.Options.Name or its address. If the client has no address, the name is the kind of client and
 // the node's number.
 func TestName(t *testing.T) {
 	t.Parallel()
@@ -140,9 +141,9 @@ func TestName(t *testing.T) {
 		{&struct{ *redis.Client }{sentinel}, 0, "", "*struct { *redis.Client }"},
 	} {
 		defer c.client.Close()
-		node := New(goredis.New(c.client, 0, c.number), Options{Name: c.option})
+		node := New(goredis.New(c.client, 0, c.number), nodeapi.Options{Name: c.option})
 		require.Equal(t, "name", node.Addr(), c.name)
-		require.Equal(t, "Target().Failover", node.Target().Failover, userclient.Unwrap(c.client) == redis.UniversalClient(sentinel))
+		require.Equal(t, "Failover", node.target.Failover, userclient.Unwrap(c.client) == redis.UniversalClient(sentinel))
 		node.Close()
 	}
 }

@@ -79,7 +79,7 @@ func TestHandshakeSendsOnlyRequiredCommands(t *testing.T) {
 				f.requireEventCount(step, strings.Count(c.steps, step))
 			}
 			f.requireEventCount("connect", c.connections)
-			require.Equal(f.t, "the failover lag", f.FailoverLag(), c.lag)
+			require.Equal(f.t, "the failover lag", f.facts.FailoverLag(), c.lag)
 		})
 	}
 }

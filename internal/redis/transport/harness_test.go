@@ -18,18 +18,19 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/internal/nodeapi"
+	"github.com/quorumlock/redlock/internal/nodeapi/peers"
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/goredis"
 	"github.com/quorumlock/redlock/internal/redis/goredis/userclient"
 	"github.com/quorumlock/redlock/internal/redis/servercheck"
-	"github.com/quorumlock/redlock/internal/redis/transport/peers"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/internal/test/testnode"
 
 	_ "github.com/quorumlock/redlock/internal/test/nodns"
 	_ "github.com/quorumlock/redlock/internal/test/racecrash" // This import lets synctest bubbles run under -race.
-	"github.com/quorumlock/redlock/internal/test/require"
 )
 
 // Most tests in this package consist of lines such as f.run("acquire k mine -> granted"). The text before the arrow is
@@ -172,7 +173,7 @@ func (f *nodeFixture) newNode(settings string, changes ...func(*redis.Options)) 
 func (f *nodeFixture) replaceNode(client redis.UniversalClient, settings string) *nodeFixture {
 	f.recreateNode = func() { f.replaceNode(client, settings) }
 	f.nodeCount++
-	o := Options{Timeout: realNodeTimeout, Name: fmt.Sprint("node", f.nodeCount), Rules: protocol.Rules{MaxTTL: time.Minute, N: 3}}
+	o := nodeapi.Options{Timeout: realNodeTimeout, Name: fmt.Sprint("node", f.nodeCount), Rules: protocol.Rules{MaxTTL: time.Minute, N: 3}}
 	o.OnStatusChange = func(_ string, err error) { f.statusChanges.add(err) }
 	o.OnEvictionPolicy = func(_ string, err error) { f.evictionWarnings.add(err) }
 	o.OnReplicas = func(_ string, err error) { f.replicaWarnings.add(err) }

@@ -27,7 +27,7 @@ const (
 // recordSilence starts or prolongs the use of lanes, if the server is a proxy. It may be called under the mutex of a Node.
 func (r *Router) recordSilence() {
 	_, canDuplicate := r.client.(driver.Duplicator)
-	if canDuplicate && r.shardMap == nil && r.Placement() == keyspace.ByProxy {
+	if canDuplicate && r.shardMap == nil && r.facts.Placement() == keyspace.ByProxy {
 		r.lanesEndAt.Store(new(time.Now().Add(lanePeriod)))
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/nodeapi"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/goredis"
 	"github.com/quorumlock/redlock/internal/test/require"
@@ -14,7 +15,7 @@ import (
 func TestRestingRouterClosesItsLanes(t *testing.T) {
 	t.Parallel()
 	runSimulated(t, func(f *nodeFixture) {
-		r := NewRouter(goredis.New(f.appClient, f.options.Timeout, 0), Options{Timeout: f.options.Timeout})
+		r := NewRouter(goredis.New(f.appClient, f.options.Timeout, 0), nodeapi.Options{Timeout: f.options.Timeout})
 		defer r.Close()
 		r.facts.AssumeProxy()
 		r.recordSilence()

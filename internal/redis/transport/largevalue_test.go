@@ -29,7 +29,7 @@ func TestRepliesCutALargeValue(t *testing.T) {
 			f.mustCommand("SET", "k", value)
 			for _, line := range []string{
 				"acquire k B-1", "acquire k B~1", "acquireall other,k mine", "extend k mine", "resume k new old=mine",
-				"enter k B-1 ticket=0", "poll k B", "poll k B keep=B~1@1,B~2@2",
+				"checkholder k B-1", "checkholder k B~1", "poll k B", "poll k B keep=B~1@1,B~2@2",
 			} {
 				require.Equal(f.t, line+" reports the right holder", f.holderInReplyTo(line) == want, true)
 			}
@@ -47,7 +47,7 @@ func TestMessagesCutALargeValue(t *testing.T) {
 		f.run("until subscription -> up")
 		f.mustCommand("SET", "k", largeValue)
 		for _, line := range []string{
-			"enter k B-2 ticket=2", "poll k B keep=B-1@1", "poll k B keep=B-1@1,B-2@2", "leave k B-1", "force k " + largeValue,
+			"poll k B keep=B-1@1", "poll k B keep=B-1@1,B-2@2", "poll k B remove=B-1", "force k " + largeValue,
 		} {
 			f.holderInReplyTo(line)
 			require.Equal(f.t, line[:7]+" cuts the value", f.messages.waitForNext().Value == protocol.CutValue(largeValue), true)
@@ -62,7 +62,7 @@ func TestOnlyTheWholeValueMatchesItsKey(t *testing.T) {
 		cut := f.holderInReplyTo("acquire k mine")
 		f.run("release k " + cut + " -> refused")
 		f.run("force k " + cut + " -> refused")
-		require.Equal(f.t, "Enter finds its own value", f.holderInReplyTo("enter k "+largeValue+" ticket=0") == largeValue, true)
+		require.Equal(f.t, "CheckHolder finds its own value", f.holderInReplyTo("checkholder k "+largeValue) == largeValue, true)
 		f.run("release k " + largeValue + " -> granted")
 	})
 }

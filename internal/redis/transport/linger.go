@@ -15,7 +15,7 @@ func (n *Node) updateLingerLocked() {
 	}
 	// twemproxy keeps a socket until all its requests are answered, so repeated releases would use up its sockets. A Node
 	// that is closed repeats none.
-	mayLinger := n.closed || n.Placement() == keyspace.OneServer
+	mayLinger := n.closed || n.facts.Placement() == keyspace.OneServer
 	conn.Linger(mayLinger && n.window.isWorthDeliveringLate())
 }
 

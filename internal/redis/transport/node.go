@@ -9,53 +9,18 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/nodeapi"
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/driver"
 	"github.com/quorumlock/redlock/internal/redis/transport/health"
 	"github.com/quorumlock/redlock/internal/redis/transport/ledger"
-	"github.com/quorumlock/redlock/internal/redis/transport/peers"
 	"github.com/quorumlock/redlock/internal/redis/transport/upstream"
 )
 
-// Options configure a Node. node.Options documents them for users.
-type Options struct {
-	// Timeout is how long the node may be silent while a request waits.
-	Timeout time.Duration
-	// StallTimeout, if above Timeout, is how long the node may be silent while a request with a protocol.StallTimeout
-	// waits.
-	StallTimeout time.Duration
-	// Rules decide when the node votes.
-	protocol.Rules
-	// Peers, if set, is shared by the nodes of one fleet.
-	Peers *peers.Group
-	// OnStatusChange, if set, is called with the reason when the node stops voting, and with nil
-	// when it votes again.
-	OnStatusChange func(addr string, err error)
-	// OnNeedsCatchUp, if set, is called when a node in quarantine must catch up with the other nodes.
-	OnNeedsCatchUp func()
-	// OnMajorityMissing, if set, is called while the node does not vote, and the nodes that do are no majority.
-	OnMajorityMissing func()
-	// OnNewEpoch, if set, is called when the node is found to vote under another epoch than before.
-	OnNewEpoch func()
-	// OnEvictionPolicy, if set, is called when the server is found to have an eviction policy.
-	OnEvictionPolicy func(addr string, err error)
-	// OnReplicas, if set, is called once if a master with replicas is found behind a plain address, and once more if
-	// the client later turns out to be unable to follow a failover.
-	OnReplicas func(addr string, err error)
-	// OnMiniredis, if set, is called for each connection on which the restart guard is left out.
-	OnMiniredis func(addr string)
-	// OnReleasedLate, if set, is called when the node confirms a release whose sender has been told that it failed.
-	OnReleasedLate func(value string)
-	// OnReleaseAbandoned, if set, is called when a release is given up although the node may have its value.
-	OnReleaseAbandoned func(release protocol.Request, err error)
-	// IsOwnerReady, if set, delays the periodic checks until it returns true. Until then, only a request can trigger a
-	// callback.
-	IsOwnerReady func() bool
-	// Name is the name of the node in errors. The default is the name of the client's Target.
-	Name string
-
-	// keyOfShard is set if the Node belongs to one shard of a Router. It returns a key that leads to that shard.
+// shardHooks connect a Node to the Router that it belongs to.
+type shardHooks struct {
+	// keyOfShard is set if the Node belongs to one shard. It returns a key that leads to that shard.
 	keyOfShard func() string
 	// onSilence, if set, is called under the Node's mutex when a batch has had no answer for the node timeout.
 	onSilence func()
@@ -64,7 +29,8 @@ type Options struct {
 // Node is one Redis master, or one hash slot of a cluster, behind a client library.
 type Node struct {
 	// options never change. Their Name is filled in.
-	options Options
+	options nodeapi.Options
+	hooks   shardHooks
 	client  driver.Client
 	target  driver.Target
 	// server opens connections and tracks the server's state. facts is the part of that state that needs no mutex.
@@ -128,7 +94,7 @@ type Node struct {
 
 // New returns a Node that sends its requests through client. It does not connect yet, and its periodic checks begin
 // with startMonitor.
-func New(client driver.Client, options Options) *Node {
+func New(client driver.Client, options nodeapi.Options) *Node {
 	target := client.Target()
 	options.Name = cmp.Or(options.Name, target.Name)
 	n := &Node{
@@ -177,17 +143,14 @@ func New(client driver.Client, options Options) *Node {
 // Addr returns the name of the node in errors.
 func (n *Node) Addr() string { return n.options.Name }
 
-// Target returns what the client knows about the server.
-func (n *Node) Target() driver.Target { return n.target }
-
-// FailoverLag is [upstream.Facts.FailoverLag].
-func (n *Node) FailoverLag() time.Duration { return n.facts.FailoverLag() }
+// Endpoint returns the address and database that the client is configured with.
+func (n *Node) Endpoint() (addr string, db int) { return n.target.Name, n.target.DB }
 
 // MaxTTL is [upstream.Facts.MaxTTL].
 func (n *Node) MaxTTL() time.Duration { return n.facts.MaxTTL() }
 
-// Placement is [upstream.Facts.Placement].
-func (n *Node) Placement() keyspace.Placement { return n.facts.Placement() }
+// HasOneServer reports whether all keys are on one server, as far as the Node knows.
+func (n *Node) HasOneServer() bool { return n.facts.Placement() == keyspace.OneServer }
 
 // NewFor is [upstream.Facts.NewFor].
 func (n *Node) NewFor() (age time.Duration, isNew bool) { return n.facts.NewFor() }

@@ -32,9 +32,11 @@ var (
 	lastValue        atomic.Uint64
 
 	// opNames is indexed by protocol.Op.
-	opNames = strings.Fields("acquire extend release resume fence inspect force mark catchup survey vouch " +
-		"enter leave handoff acquireall slots leaveslots echo setmaxttl expire scan poll watch admit readpolicy readcount readlong copy " +
-		"extendmany readreplication tombstone relay copyplaceholder checkwrite")
+	opNames = strings.Fields("acquire acquireall extend extendmany release expire resume fence checkholder inspect force scan " +
+		"poll handoff slots relay echo survey vouch setmaxttl mark catchup readlong copy tombstone copyplaceholder " +
+		"watch admit readpolicy readcount readreplication checkwrite")
+	// basicOpNames are the values of $op.
+	basicOpNames = strings.Fields("acquire extend release resume fence inspect force")
 )
 
 // splitWords splits a line at spaces. A quoted phrase counts as one word.
@@ -63,7 +65,7 @@ func (f *nodeFixture) expand(line string) string {
 		case name == "name":
 			return f.Addr()
 		case name == "op":
-			return opNames[f.repetition%int(protocol.OpForce+1)]
+			return basicOpNames[f.repetition%len(basicOpNames)]
 		case inMillis:
 			return fmt.Sprint(f.evalSum(sum) / 1000)
 		}
@@ -126,7 +128,7 @@ func (f *nodeFixture) parseOptions(words []string, fields map[string]any) (rest 
 func (f *nodeFixture) parseRequest(words []string) protocol.Request {
 	req := protocol.Request{Op: protocol.Op(slices.Index(opNames, words[0])), TTL: time.Minute, Live: time.Minute}
 	switch req.Op {
-	case protocol.OpSlots, protocol.OpLeaveSlots:
+	case protocol.OpSlots:
 		req.Slots = 3
 	case protocol.OpSurvey:
 		req = protocol.Survey{Pattern: "*"}.Request()
@@ -142,8 +144,8 @@ func (f *nodeFixture) parseRequest(words []string) protocol.Request {
 	var kept, removed, longLockStep string
 	var longLockTTL time.Duration
 	rest := f.parseOptions(words[1:], map[string]any{
-		"ttl": &req.TTL, "live": &req.Live, "quarantine": &req.Quarantine, "repair": &req.Repair, "held": &req.Held, "check": &req.Held, "force": &req.Held,
-		"token": &req.Token, "ticket": &req.Token, "floor": &req.Token, "next": &req.Next, "had": &req.Next,
+		"ttl": &req.TTL, "live": &req.Live, "quarantine": &req.Quarantine, "repair": &req.Repair, "check": &req.Held, "force": &req.Held,
+		"token": &req.Token, "floor": &req.Token, "next": &req.Next, "had": &req.Next,
 		"old": &req.Other, "pattern": &req.Other, "identity": &req.Other, "surveyed": &req.Other, "known": &req.Other, "notice": &req.Other,
 		"clock": &req.Value, "latest": &req.Value, "decided": &decided, "more": &more,
 		"copier": &req.Next, "turn": &req.Live, "long": &longLockTTL, "step": &longLockStep,
@@ -272,7 +274,7 @@ func outcomeOfReply(op protocol.Op, r protocol.Reply) outcome {
 	o.addIf(!r.Sent, "unsent")
 	o.addIf(r.Repeated && r.Vote == quorum.Refused, "repeated")
 	o.addIf(r.Repaired, "repaired")
-	o.addIf(r.First, "first")
+	o.addIf(r.HasSpareSlots, "spare")
 	o.addIf(r.State != "", r.State)
 	o.addIf(r.Identity != "" && op != protocol.OpReadLongLocks, r.Identity)
 	o.addIf(r.Holder != "", "holder=", r.Holder)

@@ -57,7 +57,7 @@ func (n *Node) reviewRecentReleasesLocked() {
 	searchesSuccessor := now.Before(n.server.SearchEndLocked())
 	var replicatedUpTo time.Time
 	if isStillMaster := n.status.IsVoting() && !searchesSuccessor; isStillMaster {
-		replicatedUpTo = now.Add(-n.FailoverLag() - replicationTime)
+		replicatedUpTo = now.Add(-n.facts.FailoverLag() - replicationTime)
 	}
 	anyIsDue, abandoned := n.ledger.Review(n.server.RunIDLocked(), replicatedUpTo, now)
 	n.reportAbandonedLocked(ledger.ErrFull, abandoned...)

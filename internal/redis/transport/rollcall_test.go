@@ -52,7 +52,7 @@ func TestHashSlotQuarantineIsPolledUntilItEnds(t *testing.T) {
 			rules := *f.facts.Rules()
 			rules.Lag = clusterLag
 			report := wire.RollCall{Step: wire.RollCallEnd, Server: owner, Quarantine: "quarantine 1", LatestClock: f.startTime}
-			require.Equal(f.t, "the report", fmt.Sprint(ends[0].words[2:]), fmt.Sprint(report.Command(&rules, wire.NoReceipt)[2:]))
+			require.Equal(f.t, "the report", fmt.Sprint(ends[0].words[2:]), fmt.Sprint(report.Command(&rules, wire.ReceiptOf(ends[0].words))[2:]))
 			f.run("check -> none")
 			require.Equal(f.t, "the known owner in the end", f.takeEvents("look")[0].words[6], owner)
 		})

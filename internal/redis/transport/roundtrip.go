@@ -136,7 +136,7 @@ func (w *worker) closeConn() {
 func (w *worker) refreshServerState() {
 	w.serverIdentifiedAt = w.conn.ServerIdentifiedAt()
 	w.conn.ConfigureEncoder(&w.pipeline.Encoder)
-	w.pipeline.KeysOnManyServers = w.node.Placement() != keyspace.OneServer
+	w.pipeline.KeysOnManyServers = w.node.facts.Placement() != keyspace.OneServer
 	w.pipeline.ServerIsUnknown = w.node.target.Pooled && w.conn.RunID() == ""
 	w.pipeline.LoadedScripts = &w.conn.loadedScripts
 	client, knowsItsHooks := w.node.client.(driver.Hooked)

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/nodeapi"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/driver"
 )
@@ -41,13 +42,15 @@ type Router struct {
 	onWake func()
 }
 
+var _ nodeapi.Node = (*Router)(nil)
+
 // NewRouter is [New] for a client that may have shards. It also starts the periodic checks.
-func NewRouter(client driver.Client, options Options) *Router {
+func NewRouter(client driver.Client, options nodeapi.Options) *Router {
 	r := &Router{shards: make(map[string]*shard)}
-	if options.BestEffort {
-		options.onSilence = r.recordSilence
-	}
 	r.Node = New(client, options)
+	if options.BestEffort {
+		r.hooks.onSilence = r.recordSilence
+	}
 	if sharded, ok := client.(driver.Sharded); ok && options.BestEffort {
 		r.shardMap = sharded.NewShardMap()
 	}

@@ -40,27 +40,22 @@ func TestLongNamesInABatch(t *testing.T) {
 	f.run("acquire short mine -> granted")
 }
 
-// R15: however many readers wait, a queued writer blocks exactly those with a later ticket. Values with a "~" are
-// readers. A reader that no writer blocks gets the reply "first".
-func TestQueuedWriterBlocksOnlyLaterReaders(t *testing.T) {
+// R15: however many readers wait, a poll reports the first writer, whose ticket determines which readers it blocks. Values
+// with a "~" are readers.
+func TestPollFindsTheFirstWriterBehindManyReaders(t *testing.T) {
 	t.Parallel()
 	runSimulatedAndReal(t, func(f *nodeFixture) {
-		enqueueReader := func(i, writerAt int) {
-			reply := map[bool]string{true: "refused first", false: "refused holder=" + protocol.ReadersMarker}[i < writerAt]
-			f.run(fmt.Sprintf("enter k B~%d ticket=%d -> %s", i, 1000+2*i, reply))
-		}
+		const firstReader = "granted holder=" + protocol.ReadersMarker + " others=B~0@1000"
 		f.run("acquire k B~holds -> granted")
-		f.run("enter k B-writer ticket=1000+120-1")
-		for i := range 2 * 80 {
-			enqueueReader(i*7%80, 60)
-		}
-		f.run("enter k B-late ticket=1000+80-1") // This writer arrives later, but has an earlier ticket.
+		f.run("poll k B keep=B-writer@1119")
 		for i := range 80 {
-			enqueueReader(i, 40)
+			f.run(fmt.Sprintf("poll k B keep=B~%d@%d", i*7%80, 1000+2*(i*7%80)))
 		}
-		f.run("leave k B-late -> granted")
-		f.run("leave k B-writer")
-		enqueueReader(79, 80)
+		f.run("poll k A -> " + firstReader + ",B-writer@1119")
+		f.run("poll k B keep=B-late@1079") // This writer arrives later, but has an earlier ticket.
+		f.run("poll k A -> " + firstReader + ",B-late@1079")
+		f.run("poll k B remove=B-late,B-writer")
+		f.run("poll k A -> " + firstReader)
 	})
 }
 

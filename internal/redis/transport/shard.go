@@ -59,12 +59,13 @@ func (r *Router) newShardLocked(client driver.Client, name string) *shard {
 		}
 		r.reportStatus(s, err)
 	}
-	options.keyOfShard = func() string {
+	s.node = New(client, options)
+	s.node.hooks.onSilence = r.hooks.onSilence
+	s.node.hooks.keyOfShard = func() string {
 		r.shardsMu.Lock()
 		defer r.shardsMu.Unlock()
 		return s.lastKey
 	}
-	s.node = New(client, options)
 	s.node.onWake = r.onWake
 	s.node.writeChecks.anyShardHasPermittedKey = r.writeChecks.anyShardHasPermittedKey
 	// A fault of a new master is a failover, not a mistake in the setup; see upstream.Facts.IsPermanent.
@@ -172,11 +173,11 @@ func (n *Node) snapshot() nodeSnapshot {
 // ping returns an error unless the server answers. A PING would go to any shard, so the Node of a shard sends a script
 // with one of its keys. After a failover, that reaches the new master.
 func (n *Node) ping(ctx context.Context, conn driver.Conn) error {
-	if n.options.keyOfShard == nil {
+	if n.hooks.keyOfShard == nil {
 		_, err := servercheck.Query(ctx, conn, []any{"ping"})
 		return err
 	}
-	_, err := servercheck.Query(ctx, conn, wire.EmptyScript(n.options.keyOfShard()))
+	_, err := servercheck.Query(ctx, conn, wire.EmptyScript(n.hooks.keyOfShard()))
 	if nodeerror.ServerReplied(err) {
 		return nil // A refusal may concern only that key.
 	}

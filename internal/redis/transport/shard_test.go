@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/quorumlock/redlock/internal/nodeapi"
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
@@ -16,7 +17,7 @@ func TestShardIsInitializedBeforeItsFirstCheck(t *testing.T) {
 		checkHasBegun.Store(true)
 		return false
 	}
-	r := &Router{Node: New(stubClient{}, Options{Timeout: realNodeTimeout, IsOwnerReady: recordCheck})}
+	r := &Router{Node: New(stubClient{}, nodeapi.Options{Timeout: realNodeTimeout, IsOwnerReady: recordCheck})}
 	defer r.Close()
 
 	r.shardsMu.Lock()

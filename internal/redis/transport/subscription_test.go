@@ -4,8 +4,8 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/quorumlock/redlock/internal/nodeapi/peers"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/internal/redis/transport/peers"
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 

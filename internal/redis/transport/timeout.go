@@ -119,8 +119,8 @@ func (w *worker) timeOutCallLocked(c *call, err error) {
 }
 
 func (n *Node) reportSilenceLocked() {
-	if n.options.onSilence != nil {
-		n.options.onSilence()
+	if n.hooks.onSilence != nil {
+		n.hooks.onSilence()
 	}
 }
 

@@ -73,7 +73,6 @@ func (n *Node) takeIdleWorkerLocked() *worker {
 		return w
 	}
 	w := &worker{node: n, wake: make(chan struct{}, 1)}
-	w.pipeline.Client = n.client
 	w.onWritten = w.handleWritten
 	n.goroutines.Go(w.run)
 	return w

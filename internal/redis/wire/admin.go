@@ -77,6 +77,12 @@ func parseInspect(_ *protocol.Request, result any) (reply protocol.Reply, ok boo
 	return reply, ok
 }
 
+func parseCheckHolder(req *protocol.Request, result any) (reply protocol.Reply, ok bool) {
+	reply.Holder, ok = result.(string)
+	reply.Vote = protocol.GrantedIf(reply.Holder == req.Value)
+	return reply, ok
+}
+
 func parseSetMaxTTL(_ *protocol.Request, result any) (reply protocol.Reply, ok bool) {
 	oldMillis, ok := result.(int64)
 	return protocol.Reply{Vote: protocol.GrantedIf(oldMillis > 0), MaxTTL: time.Duration(oldMillis) * time.Millisecond}, ok

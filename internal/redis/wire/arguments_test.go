@@ -36,7 +36,8 @@ var fullRequests = []struct {
 	{protocol.Poll{Key: "k", LockerID: "id", SlotCount: 200, FirstSlot: 3, WakeOthers: true, Announce: protocol.MessageIdle}, allButLag},
 	{protocol.Poll{Key: "k", LockerID: "id", WakeOthers: true, Overload: protocol.OverloadNotice(1)}, allButLag},
 	{protocol.Handoff{Key: "k", Value: "v", Successor: "1|w", ProposedToken: 7, Suffix: "s", SlotCount: 3}, allButLag},
-	{protocol.Slots{Family: "k", Value: "v", TTL: second, Ticket: 7, EntryLifetime: minute, SlotCount: 200, FirstSlot: 3}, sentSettings{}},
+	{protocol.Slots{Family: "k", SlotCount: 200, FirstSlot: 3}, sentSettings{}},
+	{protocol.CheckHolder{Key: "k", Value: "v"}, sentSettings{}},
 	{protocol.Inspect{Key: "k", CutsValue: true}, sentSettings{}},
 	{protocol.Mark{}, sentSettings{layout: true, eviction: true}},
 	{protocol.CatchUp{

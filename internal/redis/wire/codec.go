@@ -149,16 +149,6 @@ func (c *argumentCodec) preparedToken(field *uint64) {
 	c.write(c.prepared.Token)
 }
 
-// waiterNameArgument writes or reads a waiter's value and TTL, which are sent as one argument; see
-// [protocol.WaiterName].
-func (c *argumentCodec) waiterNameArgument(value *string, ttl *time.Duration) {
-	if c.decoding {
-		*value, *ttl, _ = protocol.ParseWaiterName(wordToText(c.read()))
-		return
-	}
-	c.write(protocol.WaiterName(*value, *ttl))
-}
-
 // queueStandingArgument writes or reads whether an acquire gives way to waiters. It writes the frequent values as
 // constants, to avoid an allocation.
 func (c *argumentCodec) queueStandingArgument(field *protocol.Standing) {

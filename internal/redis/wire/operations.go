@@ -84,6 +84,12 @@ var operations = [protocol.OpCount]operation{
 		parseResult:         parseYesOrNo,
 		nonIdempotentResult: resultYes,
 	},
+	protocol.OpCheckHolder: {
+		script:      newScript(include("readers", "cut-value", "check-holder")),
+		keys:        []keyKind{lockKeys},
+		arguments:   valueArgument,
+		parseResult: parseCheckHolder,
+	},
 	protocol.OpInspect: {
 		script:      newScript(include("readers", "barrier", "cut-value", "inspect")),
 		keys:        []keyKind{lockKeys},
@@ -117,34 +123,16 @@ var operations = [protocol.OpCount]operation{
 		parseResult:         parseYesOrNo,
 		nonIdempotentResult: resultYes,
 	},
-	protocol.OpEnter: {
-		script:      newScript(queueLua, include("cut-value", "enter-queue")),
-		keys:        []keyKind{lockKeys, queueKey},
-		arguments:   enterArguments,
-		parseResult: parseEnter,
-	},
-	protocol.OpLeave: {
-		script:      newScript(releaseLua, include("cut-value", "leave-queue")),
-		keys:        []keyKind{lockKeys, queueKey},
-		arguments:   leaveArguments,
-		parseResult: parseYesOrNo,
-	},
 	protocol.OpSlots: {
 		script:      newScript(queueLua, include("vacancies", "list-free-slots")),
 		keys:        []keyKind{lockKeys, queueKey},
 		arguments:   slotsArguments,
 		parseResult: parseSlots,
 	},
-	protocol.OpLeaveSlots: {
-		script:      newScript(queueLua, include("vacancies", "leave-semaphore-queue")),
-		keys:        []keyKind{lockKeys, queueKey},
-		arguments:   leaveSlotsArguments,
-		parseResult: parseYesOrNo,
-	},
 	protocol.OpRelay: {
 		script:      newScript(queueLua, include("relay-release")),
 		keys:        []keyKind{lockKeys},
-		arguments:   relayArguments,
+		arguments:   valueArgument,
 		parseResult: parseYesOrNo,
 	},
 	protocol.OpEcho: {

@@ -28,16 +28,14 @@ func TestParseCommand(t *testing.T) {
 		{protocol.Request{Op: protocol.OpRelease, Key: "k", Value: "v", Other: "o"}, "v v2"},
 		{protocol.Request{Op: protocol.OpResume, Key: "k", Value: "v", TTL: time.Second, Token: 7, Other: "o"}, "v"},
 		{protocol.Request{Op: protocol.OpFence, Key: "k", Value: "v", Token: 7}, "v"},
-		{protocol.Request{Op: protocol.OpEnter, Key: "k", Value: "v", TTL: time.Second, Token: 7, Live: time.Minute}, "v"},
-		{protocol.Request{Op: protocol.OpLeave, Key: "k", Value: "v", TTL: time.Second, Held: true}, "v"},
+		{protocol.CheckHolder{Key: "k", Value: "v"}.Request(), "v"},
 		{protocol.Request{Op: protocol.OpHandoff, Key: "k", Value: "v", Next: protocol.WaiterName("w", time.Second), Token: 7}, "v"},
 		{protocol.Request{Op: protocol.OpHandoff, Key: keyspace.Slot(family, 1), Value: "v", Token: 7, Suffix: "s", Slots: 3}, "v"},
 		{protocol.Request{Op: protocol.OpPoll, Key: "k", Value: "v"}, "v"},
 		{protocol.Request{Op: protocol.OpPoll, Key: family, Slots: 3, Value: "v", Wake: true, QueueEntries: []protocol.QueueEntry{
 			{Waiter: "1|w", Ticket: 7, Live: time.Second}, {Waiter: "2|x", Ticket: 8},
 		}}, "v"},
-		{protocol.Request{Op: protocol.OpSlots, Key: family, Slots: 3, Value: "v", TTL: time.Second, Token: 7, Live: time.Minute}, "v"},
-		{protocol.Request{Op: protocol.OpLeaveSlots, Key: family, Slots: 3, Value: "v", TTL: time.Second}, "v"},
+		{protocol.Request{Op: protocol.OpSlots, Key: family, Slots: 3}, ""},
 		{protocol.Request{Op: protocol.OpExpire, Key: "k", Value: "v", Next: "w", Live: time.Minute}, "v"},
 		{protocol.Request{Op: protocol.OpScan, Other: "*", Value: "7"}, ""},
 		{protocol.Request{Op: protocol.OpInspect, Key: "k"}, ""},
@@ -98,8 +96,8 @@ func TestReplies(t *testing.T) {
 	list := func(parts ...any) any { return parts }
 	const no, one, two, three = int64(0), int64(1), int64(2), int64(3)
 	grants := []protocol.Op{protocol.OpAcquire, protocol.OpAcquireAll, protocol.OpResume}
-	yesOrNo := slices.Concat(grants, []protocol.Op{protocol.OpRelease, protocol.OpFence, protocol.OpForce, protocol.OpLeave, protocol.OpLeaveSlots, protocol.OpEcho, protocol.OpRelay, protocol.OpHandoff, protocol.OpExpire, protocol.OpCatchUp, protocol.OpVouch, protocol.OpSetMaxTTL, protocol.OpCheckWrite})
-	every := slices.Concat(yesOrNo, []protocol.Op{protocol.OpWatch, protocol.OpExtend, protocol.OpInspect, protocol.OpMark, protocol.OpSurvey, protocol.OpEnter, protocol.OpSlots, protocol.OpScan, protocol.OpPoll})
+	yesOrNo := slices.Concat(grants, []protocol.Op{protocol.OpRelease, protocol.OpFence, protocol.OpForce, protocol.OpEcho, protocol.OpRelay, protocol.OpHandoff, protocol.OpExpire, protocol.OpCatchUp, protocol.OpVouch, protocol.OpSetMaxTTL, protocol.OpCheckWrite})
+	every := slices.Concat(yesOrNo, []protocol.Op{protocol.OpWatch, protocol.OpExtend, protocol.OpInspect, protocol.OpMark, protocol.OpSurvey, protocol.OpCheckHolder, protocol.OpSlots, protocol.OpScan, protocol.OpPoll})
 	for _, c := range []struct {
 		result     any
 		acceptedBy []protocol.Op
@@ -109,8 +107,8 @@ func TestReplies(t *testing.T) {
 		{list(one, "7", "8", two, three), []protocol.Op{protocol.OpMark}}, {list(one, "7", "8"), []protocol.Op{protocol.OpMark, protocol.OpInspect}},
 		{list(one, "x"), []protocol.Op{protocol.OpAcquire, protocol.OpResume, protocol.OpExtend, protocol.OpInspect}}, {list(one, "x", "reader"), []protocol.Op{protocol.OpInspect}},
 		{list(one, "x", one), []protocol.Op{protocol.OpAcquireAll, protocol.OpExtend}}, {list(one, "x", two), []protocol.Op{protocol.OpAcquireAll}}, {list(one, "x", three), nil},
-		{list(one, "x", "8", one), []protocol.Op{protocol.OpEnter}}, {list(one, list(), "8", one), []protocol.Op{protocol.OpSlots}}, {list(one, list(no, two), "8", one), []protocol.Op{protocol.OpSlots}},
-		{list(one, list(three), "8", one), nil}, {list(one, list(-one), "8", one), nil}, {list(one, list("1"), "8", one), nil},
+		{"OK", []protocol.Op{protocol.OpCheckHolder}}, {list(one, list(), one), []protocol.Op{protocol.OpSlots}}, {list(one, list(no, two), one), []protocol.Op{protocol.OpSlots}},
+		{list(one, list(three), one), nil}, {list(one, list(-one), one), nil}, {list(one, list("1"), one), nil},
 		{list("8", "7", one, "", list(two), list("1|w", "6"), list("k", "v")), []protocol.Op{protocol.OpPoll}},
 		{list("8", "7", one, "", list(three), list(), list()), nil}, {list("8", "7", one, "", list(), list("1|w"), list()), nil},
 		{list("8", "7", one, "", list(), list("1|w", "x"), list()), nil}, {list("8", "7", one, "", list(), list(), list("k")), nil},
@@ -118,7 +116,7 @@ func TestReplies(t *testing.T) {
 		{list("8", one, "x", "1|w"), nil}, {list("8", one, "x", "1|w", "x"), nil},
 		{list("replica"), every}, {list("new"), every}, {list("double"), every}, {list("behind"), every},
 		{list("quarantine", "9"), every}, {list("config", "9", "3"), every},
-		{list("quarantine"), nil}, {list("config", "9"), nil}, {list("other"), nil}, {list(), nil}, {"OK", nil},
+		{list("quarantine"), nil}, {list("config", "9"), nil}, {list("other"), nil}, {list(), nil},
 	} {
 		for _, op := range every {
 			reply := ParseReply(&protocol.Request{Op: op, Slots: 3, All: make([]protocol.Entry, 2)}, Result{Value: c.result}, &protocol.Rules{})

@@ -66,22 +66,6 @@ func ParseCommand(words []any) (command Command, ok bool) {
 // ReceiptOf returns the Receipt of a command that [ParseCommand] accepts.
 func ReceiptOf(words []any) Receipt { return Receipt(wordToNumber(words[len(words)-1])) }
 
-// WithoutReceipt takes any Receipt out of the result for one request, unchecked. It is for tools that inspect traffic.
-func WithoutReceipt(result Result) Result {
-	if isReceipt(result.Value) {
-		result.Value = usualGrant{}
-	}
-	if pair, _ := result.Value.([]any); len(pair) == 2 && isReceipt(pair[0]) {
-		return resultOfElement(pair[1])
-	}
-	return result
-}
-
-func isReceipt(element any) bool {
-	number, _ := element.(int64)
-	return number <= -receiptCount
-}
-
 // ParseLoad is the reverse of [Encoder.EncodeLoad]. ok is false if the words are not a load command.
 func ParseLoad(words []any) (op protocol.Op, ok bool) {
 	if len(words) != headerWordCount || !strings.EqualFold(wordToText(words[0]), "eval") || wordToNumber(words[2]) != 0 {

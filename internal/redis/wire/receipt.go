@@ -1,7 +1,6 @@
 package wire
 
 import (
-	"fmt"
 	"math/rand/v2"
 
 	"github.com/quorumlock/redlock/internal/nodeerror"
@@ -15,7 +14,7 @@ import (
 // A Receipt has 48 random bits and is far below zero. So Lua holds it exactly, and no other number of a result is like it.
 type Receipt int64
 
-// NoReceipt asks a script for its bare result, which cannot be checked.
+// NoReceipt asks a script for its bare result, which cannot be checked. It is for commands whose results are no votes.
 const NoReceipt Receipt = 0
 
 const receiptCount = 1 << 48
@@ -41,7 +40,7 @@ type usualGrant struct{}
 // Check takes the Receipt out of the result of a script that returns no list of locks. If the result has another or
 // none, the error is [nodeerror.ErrStrayReply]. An error or a missing result is no vote, and stays as it is.
 func (r Receipt) Check(result Result) Result {
-	if r == NoReceipt || result.Err != nil || result.Value == nil {
+	if result.Err != nil || result.Value == nil {
 		return result
 	}
 	pair, _ := result.Value.([]any)
@@ -69,13 +68,8 @@ func (r Receipt) CheckPart(whole Result, req *protocol.Request, index, count int
 func (r Receipt) checkElement(whole Result, index, count int) Result {
 	list, _ := whole.Value.([]any)
 	switch {
-	case len(list) != count && r == NoReceipt:
-		// No script returns a plain string, so parsing this one yields an error that quotes the result.
-		return Result{Value: fmt.Sprint(whole.Value)}
 	case len(list) != count:
 		return Result{Err: nodeerror.ErrStrayReply}
-	case r == NoReceipt:
-		return resultOfElement(list[index])
 	case r.matches(list[0]):
 		return Result{Value: usualGrant{}}
 	}
@@ -85,9 +79,6 @@ func (r Receipt) checkElement(whole Result, index, count int) Result {
 
 // checkBundle returns the result of an ExtendMany with count entries.
 func (r Receipt) checkBundle(whole Result, count int) Result {
-	if r == NoReceipt {
-		return whole
-	}
 	if first := r.checkElement(whole, 0, count); first.Value == (usualGrant{}) {
 		return first
 	}

@@ -106,14 +106,19 @@ func TestGrantedExtendManyIsParsedWithoutAllocations(t *testing.T) {
 	require.Equal(t, "allocations", allocations, 0)
 }
 
+// ReplyForEntry relies on a reply being either Unknown as a whole, or complete.
 func TestEntryWithoutAnExplicitGrantIsUnknown(t *testing.T) {
 	t.Parallel()
-	for name, reply := range map[string]protocol.Reply{
-		"zero reply":  {},
-		"no entries":  {Vote: quorum.Granted},
-		"zero entry":  protocol.ExtendManyReply{Entries: make([]protocol.Reply, 2)}.Reply(),
-		"few entries": protocol.ExtendManyReply{Entries: []protocol.Reply{{Vote: quorum.Granted}}}.Reply(),
+	req := protocol.Request{Op: protocol.OpExtendMany, All: make([]protocol.Entry, 2)}
+	for name, result := range map[string]any{
+		"no result":     nil,
+		"a bare grant":  resultYes,
+		"an abstention": list("replica"),
+		"no entries":    list(),
+		"empty entry":   list(1, nil),
+		"few entries":   list(1),
 	} {
+		reply := ParseReply(&req, Result{Value: result}, &protocol.Rules{})
 		require.Equal(t, name, protocol.ReplyForEntry(&reply, 1).Vote, quorum.Unknown)
 	}
 }

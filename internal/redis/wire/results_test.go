@@ -44,10 +44,8 @@ var resultsInFull = []struct {
 	{protocol.OpAcquireAll, list(5, "x", 2), protocol.Reply{Vote: quorum.Refused, Left: 5 * ms, Holder: "x", Key: "b"}},
 	{protocol.OpExtend, list(-2, "", 1), protocol.Reply{Vote: quorum.Refused, State: protocol.StateBlank}},
 	{protocol.OpInspect, list(-1, "x", "r"), protocol.Reply{Vote: quorum.Granted, Left: -ms, Holder: "x", Readers: []string{"r"}}},
-	{protocol.OpEnter, list(5, "v", "8", 1), protocol.Reply{Vote: quorum.Granted, Left: 5 * ms, Holder: "v", Now: 8, First: true}},
-	{protocol.OpEnter, list(5, "x", "8", 0), protocol.Reply{Vote: quorum.Refused, Left: 5 * ms, Holder: "x", Now: 8}},
-	{protocol.OpSlots, list(5, list(0), "8", 1), protocol.Reply{Vote: quorum.Granted, Left: 5 * ms, Free: []int{0}, Now: 8, First: true}},
-	{protocol.OpSlots, list(5, list(), "8", 0), protocol.Reply{Vote: quorum.Refused, Left: 5 * ms, Now: 8}},
+	{protocol.OpSlots, list(5, list(0), 1), protocol.Reply{Vote: quorum.Granted, Left: 5 * ms, Free: []int{0}, HasSpareSlots: true}},
+	{protocol.OpSlots, list(5, list(), 0), protocol.Reply{Vote: quorum.Refused, Left: 5 * ms}},
 	{protocol.OpScan, list("7", "k"), protocol.ScanReply{Keys: []string{"k"}, More: true, Cursor: "7"}.Reply()},
 	{protocol.OpScan, list("0", "k"), protocol.ScanReply{Keys: []string{"k"}}.Reply()},
 	{protocol.OpPoll, list("8", "7", 5, "x", list(0), list("1|w", "6"), list("k", "v")), protocol.PollReply{
@@ -88,6 +86,11 @@ func TestEveryPartOfAResultReachesTheReply(t *testing.T) {
 		require.Equal(t, "tombstone", protocol.TombstoneOf(&reply), tombstone)
 		require.Equal(t, "vote", reply.Vote, protocol.GrantedIf(tombstone != protocol.NoTombstone))
 	}
+	for holder, vote := range map[string]quorum.Vote{"v": quorum.Granted, "x": quorum.Refused, "": quorum.Refused} {
+		reply := parse(protocol.OpCheckHolder, holder, protocol.Rules{})
+		require.Equal(t, "the vote on a holder", reply.Vote, vote)
+		require.Equal(t, "the holder", reply.Holder, holder)
+	}
 	for old, vote := range map[int64]quorum.Vote{0: quorum.Refused, 1: quorum.Granted} {
 		reply := parse(protocol.OpSetMaxTTL, old, protocol.Rules{})
 		require.Equal(t, "the vote on a MaxTTL", reply.Vote, vote)
@@ -115,7 +118,8 @@ func TestMalformedResultIsNotAVote(t *testing.T) {
 	t.Parallel()
 	wrongResults := map[protocol.Op][]any{
 		protocol.OpAcquireAll:    {list(5, "x", 0)},
-		protocol.OpEnter:         {list(5, "x", "8", 2)},
+		protocol.OpCheckHolder:   {int64(1), list("v")},
+		protocol.OpSlots:         {list(5, list(), 2)},
 		protocol.OpExtendMany:    {list(1), list(1, 1, 1)},
 		protocol.OpFindTombstone: {int64(-1), int64(3), "1"},
 		protocol.OpMark:          {list(1, "7"), list(1, "7", "8", 2, 3, 4, 5)},
@@ -223,4 +227,20 @@ func TestOnlyAValueOrAnErrorOfTheServerIsAResult(t *testing.T) {
 	require.Equal(t, "an error of the server", HasResult(Result{Err: nodeerror.ErrSlotMoving}), true)
 	require.Equal(t, "an error of the network", HasResult(Result{Err: io.EOF}), false)
 	require.Equal(t, "nothing", HasResult(Result{}), false)
+}
+
+// A refused AcquireAll reports the 1-based position of the held key. An out-of-range position makes the vote Unknown.
+func TestAcquireAllRefusalMustIdentifyRequestedKey(t *testing.T) {
+	request := protocol.Request{Op: protocol.OpAcquireAll, All: []protocol.Entry{{Key: "a"}, {Key: "b"}}}
+	for position, wantKey := range map[int64]string{-1: "", 0: "", 1: "a", 2: "b", 3: ""} {
+		wantVote := quorum.Refused
+		if wantKey == "" {
+			wantVote = quorum.Unknown
+		}
+		result := Result{Value: []any{int64(1000), "holder", position}}
+		reply := ParseReply(&request, result, &protocol.Rules{})
+		if reply.Vote != wantVote || reply.Key != wantKey {
+			t.Errorf("position %d: %v for %q, want %v for %q", position, reply.Vote, reply.Key, wantVote, wantKey)
+		}
+	}
 }

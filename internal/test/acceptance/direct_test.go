@@ -66,8 +66,6 @@ type alwaysDirectClient struct {
 	directSends atomic.Int64
 }
 
-func (*alwaysDirectClient) CarriesReceipts() {}
-
 func (c *alwaysDirectClient) Connect() driver.Conn {
 	return alwaysDirectConn{c.Client.Connect().(driver.DirectConn), &c.directSends}
 }

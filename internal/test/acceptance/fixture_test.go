@@ -1,6 +1,6 @@
 // Package acceptance_test tests the whole stack: go-redis clients, the library, its scripts, and servers that restart,
-// fail over or require a password. Package redlock tests the decisions of a Locker, and package node tests the replies
-// of a single node.
+// fail over or require a password. Package redlock tests the decisions of a Locker, and package transport tests the
+// replies of a single node.
 //
 // Most tests run on embedded nodes in a testing/synctest bubble, where waiting takes no time and machine load has no
 // effect. Real servers cover the features that embedded nodes lack. With REDLOCK_TEST_LONG=1, the tests that use

@@ -86,8 +86,6 @@ func TestNodeNames(tt *testing.T) {
 		t.requireErrorMatches(errOf(redlock.New(clients, redlock.WithNodeNames(names...))), redlock.ErrConfig, wantError)
 		t.requireErrorMatches(errOf(redlock.Open(t.URLs(), redlock.WithNodeNames(names...))), redlock.ErrConfig, wantError)
 	}
-	t.requireErrorMatches(errOf(redlock.NewNodes(nil, redlock.WithNodeNames())),
-		redlock.ErrConfig, "provide their own names")
 }
 
 // The caller's clients stay usable while a Locker uses them and after it is closed, even with a pool of one connection.

@@ -13,47 +13,38 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/nodeapi"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/redis/redisnode"
+	"github.com/quorumlock/redlock/internal/test/fakenode"
 	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// skewedNode simulates a client with a wrong wall clock, by shifting the tokens that it proposes. It implements
-// node.Listener, because a client that receives no messages starves while others hand the lock off to each other.
-type skewedNode struct {
-	node.Listener
+// skewedSender simulates a client with a wrong wall clock, by shifting the tokens that it proposes.
+type skewedSender struct {
+	nodeapi.Node
 	skew time.Duration
 }
 
-func (s skewedNode) Send(req protocol.Request, done func(protocol.Reply)) {
+func (s skewedSender) Send(req protocol.Request, done func(protocol.Reply)) {
 	if req.Op == protocol.OpAcquire || req.Op == protocol.OpResume || req.Op == protocol.OpHandoff {
 		req.Token = uint64(max(0, int64(req.Token)+s.skew.Microseconds()))
 	}
-	s.Listener.Send(req, done)
-}
-
-// skewedNodes returns nodes for NewNodes, and a function that closes them before the test ends.
-func (t *fixture) skewedNodes(ttl, skew time.Duration) (nodes []node.Node, closeAll func()) {
-	var closers []func()
-	for _, client := range t.Clients() {
-		r := node.New(client, node.Options{Timeout: nodeTimeout, Rules: protocol.Rules{Guard: true, MaxTTL: ttl, N: t.Len(), Fencing: true}})
-		closers = append(closers, r.Close)
-		nodes = append(nodes, skewedNode{r, skew})
-	}
-	closeAll = sync.OnceFunc(func() {
-		for _, closeNode := range closers {
-			closeNode()
-		}
-	})
-	t.Cleanup(closeAll)
-	return nodes, closeAll
+	s.Node.Send(req, done)
 }
 
 func (t *fixture) skewedLocker(ttl, skew time.Duration, opts ...redlock.Option) *redlock.Locker {
-	nodes, _ := t.skewedNodes(ttl, skew)
-	return t.mustOpen(redlock.NewNodes(nodes, append(opts, redlock.WithTTL(ttl), withShortNodeTimeout)...))
+	var clients []node.Client
+	for _, client := range t.Clients() {
+		clients = append(clients, fakenode.Client(func(options nodeapi.Options) nodeapi.Node {
+			base := redisnode.New(client, options)
+			return fakenode.Intercept(base, skewedSender{base, skew}, options)
+		}))
+	}
+	return t.mustOpen(redlock.NewClients(clients, testOptions(ttl, append(opts, withShortNodeTimeout)...)...))
 }
 
 // raiseTokenCounters sets all token counters of a node above any proposed token or floor.
@@ -150,7 +141,8 @@ func TestTokensWhenAMajorityLosesItsData(t *testing.T) {
 	const ttl = 2 * time.Second
 	runOnFiveNodes(t, func(t *fixture) {
 		var recorder eventRecorder
-		locker, ahead := t.newLocker(ttl, recorder.observer()), t.skewedLocker(ttl, 50*time.Second)
+		// Only the Locker that runs the catch-up reports the event, and any of them may.
+		locker, ahead := t.newLocker(ttl, recorder.observer()), t.skewedLocker(ttl, 50*time.Second, recorder.observer())
 		var last uint64
 		requireHigherToken := func(locker *redlock.Locker) {
 			lock := t.mustAcquire(locker, "lock:a")
@@ -161,9 +153,11 @@ func TestTokensWhenAMajorityLosesItsData(t *testing.T) {
 		for _, restarted := range []int{3, 5} {
 			requireHigherToken(ahead)
 			before := recorder.clockFallbacks()
+			// An unused Locker with a slow clock proposes the lowest possible tokens. If it were created after the
+			// restart of all nodes, it would take the fleet for a new one, and report nothing.
+			slow := t.skewedLocker(ttl, -24*time.Hour, recorder.observer())
 			forEach(t.Nodes()[:restarted], t.restartEmpty)
-			// A new Locker with a slow clock proposes the lowest possible tokens.
-			requireHigherToken(t.skewedLocker(ttl, -24*time.Hour, recorder.observer()))
+			requireHigherToken(slow)
 			t.waitForAllNodesToGrant(locker, "lock:all")
 			t.assertTrue(recorder.clockFallbacks() > before,
 				"%d of 5 nodes lost their data, but no event reports it", restarted)
@@ -181,8 +175,7 @@ func TestTokensAfterATotalLoss(t *testing.T) {
 			t.Run(fmt.Sprintf("%d nodes, bootstrap %t", n, bootstrap), func(t *testing.T) {
 				runSynctest(t, func(test *testing.T) {
 					t := &fixture{T: test, Fleet: redlocktest.New(test, n, redlocktest.Piped()), inBubble: true}
-					nodes, closeNodes := t.skewedNodes(ttl, 50*time.Second)
-					ahead := t.mustOpen(redlock.NewNodes(nodes, redlock.WithTTL(ttl), withShortNodeTimeout))
+					ahead := t.skewedLocker(ttl, 50*time.Second)
 					var last uint64
 					// The first token comes from the floor that the quarantine has set.
 					for range 3 {
@@ -190,9 +183,8 @@ func TestTokensAfterATotalLoss(t *testing.T) {
 						last = lock.Token()
 						t.mustUnlock(lock)
 					}
+					// An open Locker would start a quarantine on the restarted servers.
 					require.NoError(t, ahead.Close())
-					// An open node that has been used for locks would start a quarantine on the restarted server.
-					closeNodes()
 
 					forEach(t.Nodes(), t.restartEmpty)
 					locker := t.lockerFromClients(t.Clients(), ttl)

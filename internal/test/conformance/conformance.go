@@ -14,7 +14,10 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/nodeapi"
+	"github.com/quorumlock/redlock/internal/nodeapi/peers"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/redis/transport"
 	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
@@ -36,7 +39,7 @@ const (
 // fixture is a node whose client is under test.
 type fixture struct {
 	*testing.T
-	*node.Redis
+	*transport.Router
 	server *redlocktest.Node
 	// slowWrites delays every write of the client, as on a busy machine.
 	slowWrites atomic.Bool
@@ -51,7 +54,7 @@ type Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 
 // Test runs the tests of basic node behaviour on embedded and on real servers. newNode returns a node that uses the
 // client under test.
-func Test(t *testing.T, newNode func(n *redlocktest.Node, o node.Options, dial Dial) *node.Redis) {
+func Test(t *testing.T, newNode func(n *redlocktest.Node, o nodeapi.Options, dial Dial) *transport.Router) {
 	tests := map[string]func(*fixture){
 		"operations":   testOperations,
 		"polls":        testPolls,
@@ -70,7 +73,7 @@ func Test(t *testing.T, newNode func(n *redlocktest.Node, o node.Options, dial D
 					redlocktest.RequireServer(t)
 				}
 				f := &fixture{T: t, server: redlocktest.New(t, 1, append(opts, redlocktest.Proxied())...).Node(0)}
-				o := node.Options{Timeout: longTimeout, Peers: node.NewPeers(), Rules: protocol.Rules{Fencing: true, N: 1, MaxTTL: ttl}}
+				o := nodeapi.Options{Timeout: longTimeout, Peers: peers.NewGroup(), Rules: protocol.Rules{Fencing: true, N: 1, MaxTTL: ttl}}
 				dial := new(net.Dialer).DialContext
 				switch name {
 				case "unresponsive", "restarts":
@@ -80,7 +83,7 @@ func Test(t *testing.T, newNode func(n *redlocktest.Node, o node.Options, dial D
 				case "exit":
 					dial = f.dialUntilExit
 				}
-				f.Redis = newNode(f.server, o, dial)
+				f.Router = newNode(f.server, o, dial)
 				t.Cleanup(f.Close)
 				test(f)
 			})
@@ -149,6 +152,8 @@ func testOperations(f *fixture) {
 	require.Equal(f.T, "token", r.Token, proposedToken)
 	r = f.requireVote(protocol.OpAcquire, "k", "other", quorum.Refused)
 	f.requireTrue(r.Holder == "mine" && r.Left > 0 && r.Left <= ttl, r)
+	f.requireVote(protocol.OpCheckHolder, "k", "mine", quorum.Granted)
+	f.requireVote(protocol.OpCheckHolder, "free", "mine", quorum.Refused)
 	f.requireVote(protocol.OpExtend, "k", "mine", quorum.Granted)
 	f.requireVote(protocol.OpExtend, "k", "other", quorum.Refused)
 	f.requireVote(protocol.OpRelease, "k", "other", quorum.Refused)
@@ -226,19 +231,21 @@ func testMessages(f *fixture) {
 	f.requireTrue(ok && mustReceive(f, subscribed), "no subscription")
 	defer stop()
 	f.requireVote(protocol.OpAcquire, "k", "mine", quorum.Granted)
-	f.requireVote(protocol.OpEnter, "k", locker+"waits", quorum.Refused)
+	entry := protocol.QueueEntry{Waiter: protocol.WaiterName(locker+"waits", ttl), Ticket: 1, Live: longTimeout}
+	r := mustReceive(f, f.sendRequest(protocol.Request{Op: protocol.OpPoll, Key: "k", Value: locker, QueueEntries: []protocol.QueueEntry{entry}}))
+	f.requireTrue(r.Holder == "mine", r)
 	f.requireVote(protocol.OpRelease, "k", "mine", quorum.Granted)
 	m := mustReceive(f, messages)
 	f.requireTrue(m.Kind == protocol.MessageFree && m.Key == "k" && m.Value == locker+"waits", m)
 }
 
-// testProcessExit checks that a release has been written to the socket when Written returns, so that the application
-// can exit immediately.
+// testProcessExit checks that a release has been written to the socket when AwaitReleaseWritten returns, so that the
+// application can exit immediately.
 func testProcessExit(f *fixture) {
 	f.requireVote(protocol.OpAcquire, "k", "mine", quorum.Granted)
 	f.slowWrites.Store(true)
 	f.send(protocol.OpRelease, "k", "mine")
-	f.Written("mine")
+	f.AwaitReleaseWritten("mine")
 	f.exited.Store(true)
 	require.Eventually(f.T, hangTimeout, "the key is deleted", func() bool {
 		return f.server.Client().Exists(f.Context(), "k").Val() == 0

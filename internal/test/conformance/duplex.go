@@ -11,8 +11,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/nodeapi"
+	"github.com/quorumlock/redlock/internal/nodeapi/peers"
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/redis/transport"
 	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
@@ -321,7 +324,7 @@ func testPostponedDeadline(f *duplexFixture) {
 func testRequestsToDistantNodeOverlap(f *duplexFixture) {
 	const oneWay = 100 * time.Millisecond
 	f.server.Delay(oneWay)
-	f.Redis = node.NewClient(f.client, node.Options{Timeout: noTimeout, Peers: node.NewPeers(), Rules: protocol.Rules{N: 1, MaxTTL: ttl}})
+	f.Router = transport.NewRouter(f.client, nodeapi.Options{Timeout: noTimeout, Peers: peers.NewGroup(), Rules: protocol.Rules{N: 1, MaxTTL: ttl}})
 	f.Cleanup(f.Close)
 	f.requireVote(protocol.OpAcquire, "k", "mine", quorum.Granted) // The node measures the round-trip time.
 

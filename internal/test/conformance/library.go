@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/nodeapi"
+	"github.com/quorumlock/redlock/internal/redis/transport"
 	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlocktest"
@@ -25,8 +27,8 @@ func (l Library[O]) Test(t *testing.T) {
 	TestDuplex(t, func(_ *testing.T, n *redlocktest.Node, dial Dial) node.Client {
 		return l.Client(l.Option(dial, n.Addr()))
 	})
-	Test(t, func(n *redlocktest.Node, o node.Options, dial Dial) *node.Redis {
-		return node.NewClient(l.Client(l.Option(dial, n.Addr())), o)
+	Test(t, func(n *redlocktest.Node, o nodeapi.Options, dial Dial) *transport.Router {
+		return transport.NewRouter(l.Client(l.Option(dial, n.Addr())), o)
 	})
 }
 

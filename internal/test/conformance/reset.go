@@ -8,7 +8,9 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/quorumlock/redlock/internal/nodeapi"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/redis/transport"
 	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlocktest"
@@ -40,7 +42,7 @@ func testResets(t *testing.T, newClient func(t *testing.T, n *redlocktest.Node, 
 				conn, err := new(net.Dialer).DialContext(ctx, network, addr)
 				return &droppingConn{Conn: conn, dropped: dropped, wasReset: make(chan bool, 1)}, err
 			}
-			f.Redis = node.NewClient(newClient(t, f.server, dial), node.Options{Timeout: shortTimeout})
+			f.Router = transport.NewRouter(newClient(t, f.server, dial), nodeapi.Options{Timeout: shortTimeout})
 			defer f.Close()
 			f.waitForGrant(protocol.OpAcquire)
 			f.waitForGrant(protocol.OpRelease)

@@ -14,11 +14,13 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/internal/nodeapi"
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/redis/redisnode"
+	"github.com/quorumlock/redlock/internal/redis/transport"
 	"github.com/quorumlock/redlock/internal/redis/wire"
 	"github.com/quorumlock/redlock/internal/test/require"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
@@ -77,16 +79,16 @@ func newBootstrappedFleet(t *testing.T) *redlocktest.Fleet {
 	return fleet
 }
 
-func sendAndWait(n node.Node, req protocol.Request) protocol.Reply {
+func sendAndWait(n nodeapi.Node, req protocol.Request) protocol.Reply {
 	replies := make(chan protocol.Reply, 1)
 	n.Send(req, func(reply protocol.Reply) { replies <- reply })
 	return <-replies
 }
 
-func newNode(t *testing.T, client redis.UniversalClient, options node.Options) *node.Redis {
+func newNode(t *testing.T, client redis.UniversalClient, options nodeapi.Options) *transport.Router {
 	options.Timeout = time.Second
 	options.Rules = protocol.Rules{Guard: true, Fencing: true, N: 3, MaxTTL: 10 * time.Second}
-	n := node.New(client, options)
+	n := redisnode.New(client, options)
 	t.Cleanup(n.Close)
 	return n
 }
@@ -105,11 +107,11 @@ func TestReplyToAnIdenticalEarlierRequestIsRejected(t *testing.T) {
 		fleet := newBootstrappedFleet(t)
 		for _, op := range []protocol.Op{
 			protocol.OpAcquire, protocol.OpAcquireAll, protocol.OpExtend, protocol.OpResume, protocol.OpFence, protocol.OpRelease, protocol.OpPoll,
-			protocol.OpMark, protocol.OpSurvey, protocol.OpCatchUp, protocol.OpVouch, protocol.OpReadLongLocks,
+			protocol.OpCheckHolder, protocol.OpMark, protocol.OpSurvey, protocol.OpCatchUp, protocol.OpVouch, protocol.OpReadLongLocks,
 		} {
 			clients := newClients(t, fleet)
 			onResult(clients, op, replayFirst(always))
-			n := newNode(t, clients[0], node.Options{})
+			n := newNode(t, clients[0], nodeapi.Options{})
 			req := protocol.Request{Op: op, Key: "k", Value: "0", TTL: time.Second, All: []protocol.Entry{{Key: "k", Value: "0"}}}
 			require.NoError(t, sendAndWait(n, req).Err)
 			assertStrayReply(t, op.String(), sendAndWait(n, req).Err)
@@ -121,7 +123,7 @@ func TestHandshakeRejectsTheReplyToAnEarlierHandshake(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		clients := newClients(t, newBootstrappedFleet(t))
 		onResult(clients, protocol.OpAdmit, replayFirst(always))
-		n := newNode(t, clients[0], node.Options{})
+		n := newNode(t, clients[0], nodeapi.Options{})
 		require.NoError(t, n.Check(t.Context()))
 		assertStrayReply(t, "Check", n.Check(t.Context()))
 	})
@@ -151,7 +153,7 @@ func TestOneStrayReplyIsReportedAndCostsNoVote(t *testing.T) {
 		clients := newClients(t, newBootstrappedFleet(t))
 		onResult(clients, protocol.OpAcquire, replayFirst(1))
 		var reports []error
-		n := newNode(t, clients[0], node.Options{Notify: func(_ string, err error) { reports = append(reports, err) }})
+		n := newNode(t, clients[0], nodeapi.Options{OnStatusChange: func(_ string, err error) { reports = append(reports, err) }})
 		sendAndWait(n, protocol.Acquire{Key: "k", Value: "holder", TTL: time.Second}.Request())
 		reply := sendAndWait(n, protocol.Acquire{Key: "k", Value: "rival", TTL: time.Second}.Request())
 		if reply.Vote != quorum.Refused {
@@ -216,7 +218,7 @@ func TestStrayNoScriptDoesNotRepeatForceUnlockOrHandoff(t *testing.T) {
 				cmd.SetVal(nil)
 				cmd.SetErr(noScript)
 			})
-			sendAndWait(newNode(t, clients[0], node.Options{}),
+			sendAndWait(newNode(t, clients[0], nodeapi.Options{}),
 				protocol.Request{Op: op, Key: "k", Value: "v", TTL: time.Second})
 			if runs.Load() != 1 {
 				t.Errorf("%s has run %d times", op, runs.Load())
@@ -237,7 +239,7 @@ func TestRepairDoesNotVoteAfterAStrayNoScript(t *testing.T) {
 				cmd.SetErr(noScript)
 			}
 		})
-		n := newNode(t, clients[0], node.Options{})
+		n := newNode(t, clients[0], nodeapi.Options{})
 		for _, key := range []string{"loads the script", "runs twice"} {
 			reply := sendAndWait(n, protocol.Extend{Key: key, Value: "v", TTL: time.Second, Repair: true}.Request())
 			if reply.Vote != quorum.Unknown {
@@ -255,7 +257,7 @@ func TestPersistentStrayRepliesCauseFewReconnects(t *testing.T) {
 		onResult(clients, protocol.OpAcquire, replayFirst(always))
 		var handshakes atomic.Int32
 		onResult(clients, protocol.OpAdmit, func(*redis.Cmd) { handshakes.Add(1) })
-		n := newNode(t, clients[0], node.Options{})
+		n := newNode(t, clients[0], nodeapi.Options{})
 		for range 40 {
 			sendAndWait(n, protocol.Acquire{Key: "k", Value: "v", TTL: time.Second}.Request())
 			sendAndWait(n, protocol.Release{Key: "k", Value: "v"}.Request())
@@ -280,31 +282,11 @@ func TestNumberInPlaceOfInfoIsAStrayReply(t *testing.T) {
 				cmds[0].(*redis.Cmd).SetVal(int64(1))
 			}
 		}})
-		n := newNode(t, wrapClients(clients)[0], node.Options{})
+		n := newNode(t, wrapClients(clients)[0], nodeapi.Options{})
 		inspect := protocol.Inspect{Key: "k"}.Request()
 		require.NoError(t, sendAndWait(n, inspect).Err)
 		isShifted.Store(true)
 		assertStrayReply(t, "the request", sendAndWait(n, inspect).Err)
 		assertStrayReply(t, "a handshake", n.Check(t.Context()))
-	})
-}
-
-func TestHookCanReadResultsWithParseReply(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		clients := newClients(t, newBootstrappedFleet(t))
-		var seen protocol.Reply
-		onResult(clients, protocol.OpAcquire, func(cmd *redis.Cmd) {
-			command, _ := wire.ParseCommand(cmd.Args())
-			seen = node.ParseReply(command.Requests[0], node.Result{Value: cmd.Val().([]any)[0]}, command.Rules)
-		})
-		n := newNode(t, clients[0], node.Options{})
-		for _, value := range []string{"holder", "rival"} {
-			token := uint64(time.Now().Add(time.Second).UnixMicro())
-			reply := sendAndWait(n, protocol.Acquire{Key: "k", Value: value, TTL: time.Second, ProposedToken: token}.Request())
-			require.NoError(t, reply.Err)
-			if fmt.Sprint(seen) != fmt.Sprint(reply) {
-				t.Errorf("the hook has read %+v, want %+v", seen, reply)
-			}
-		}
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -14,10 +15,12 @@ import (
 	"github.com/redis/go-redis/v9/logging"
 
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/nodeapi"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/internal/redis/driver"
 	"github.com/quorumlock/redlock/internal/redis/goredis"
+	"github.com/quorumlock/redlock/internal/redis/transport"
 	"github.com/quorumlock/redlock/internal/redis/wire"
+	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlocktest"
@@ -51,7 +54,7 @@ type comparer struct {
 }
 
 // newComparer starts a server and a model. Requests to the returned node go to both.
-func newComparer(t *testing.T, rules protocol.Rules, opCounts map[protocol.Op]int, options ...redlocktest.Option) (*comparer, *node.Redis) {
+func newComparer(t *testing.T, rules protocol.Rules, opCounts map[protocol.Op]int, options ...redlocktest.Option) (*comparer, *transport.Router) {
 	server := redlocktest.New(t, 1, append(options, redlocktest.Piped())...).Node(0)
 	comp := &comparer{t: t, server: server, opCounts: opCounts, model: &Server{Data: NewData(), Clock: func() int64 { return time.Now().UnixNano() }}}
 	comp.model.Publish = func(channel, message string) bool {
@@ -65,17 +68,14 @@ func newComparer(t *testing.T, rules protocol.Rules, opCounts map[protocol.Op]in
 	t.Cleanup(func() { _ = client.Close() })
 	client.AddHook(comp)
 	// The struct hides that the client has a hook, which the periodic check would otherwise avoid.
-	adapter := struct {
-		node.Client
-		driver.ReceiptCarrier
-	}{Client: goredis.New(client, time.Second, 0)}
-	sender := node.NewClient(adapter, node.Options{Timeout: time.Second, Rules: rules})
+	adapter := struct{ node.Client }{goredis.New(client, time.Second, 0)}
+	sender := transport.NewRouter(adapter, nodeapi.Options{Timeout: time.Second, Rules: rules})
 	t.Cleanup(func() { sender.Close() })
 	return comp, sender
 }
 
 // bootstrap lets a node vote without a quarantine.
-func bootstrap(sender *node.Redis) {
+func bootstrap(sender *transport.Router) {
 	now := uint64(time.Now().UnixMicro())
 	sender.Send(protocol.Survey{Pattern: "*"}.Request(), func(r protocol.Reply) {
 		sender.Send(protocol.Vouch{Identity: r.Identity, Floor: now, Deadline: now + 1e6}.Request(), func(protocol.Reply) {})
@@ -120,7 +120,9 @@ func (comp *comparer) compare(words []any, server node.Result) {
 	}
 	if c.Op == protocol.OpPoll && server.Err == nil {
 		// The fast path of Poll returns a shorter result, so compare the parsed replies.
-		format = func(r node.Result) string { return fmt.Sprintf("%+v", node.ParseReply(c.Requests[0], r, c.Rules)) }
+		format = func(r node.Result) string {
+			return fmt.Sprintf("%+v", wire.ParseReply(&c.Requests[0], wire.ReceiptOf(words).Check(r), &c.Rules))
+		}
 	}
 	comp.log = append(comp.log, fmt.Sprintf("%v %s %v -> %s", time.Now().Format("05.000"), opName, words[2:], format(server)))
 	comp.assertSame(format(server), format(comp.model.Do(words)))
@@ -183,12 +185,52 @@ func TestModel(t *testing.T) {
 	for seed := range uint64(16) {
 		synctest.Test(t, func(t *testing.T) { compareRandomRequests(t, seed, opCounts) })
 	}
-	for op := range protocol.OpCopyLongLocks + 1 {
-		hasOtherTest := op == protocol.OpEcho || op == protocol.OpScan || op == protocol.OpPoll || wire.IsInfo(op)
-		if opCounts[op] < 5 && !hasOtherTest {
+	// The command of an ExtendMany is counted as an Extend.
+	notCounted := []protocol.Op{protocol.OpEcho, protocol.OpScan, protocol.OpRelay, protocol.OpCheckWrite, protocol.OpExtendMany}
+	for op := range protocol.Op(protocol.OpCount) {
+		if opCounts[op] < 5 && !slices.Contains(notCounted, op) && !wire.IsInfo(op) {
 			t.Errorf("%s was compared %d times", op, opCounts[op])
 		}
 	}
+}
+
+// Random requests rarely ask about the holder itself, and never store a value that is too long to be reported whole.
+func TestModelOfCheckHolder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		opCounts := make(map[protocol.Op]int)
+		comp, sender := newComparer(t, protocol.Rules{N: 1}, opCounts)
+		writer := lockerIDs[0] + "v"
+		reader, expiringReader := lockerIDs[0]+protocol.ReaderMark+"0", lockerIDs[0]+protocol.ReaderMark+"1"
+		longest := strings.Repeat("x", protocol.MaxWholeValue)
+		tooLong := longest + "y"
+		values := []string{writer, reader, expiringReader, longest, tooLong, protocol.CutValue(tooLong)}
+		send := func(req protocol.Request) {
+			sender.Send(req, func(protocol.Reply) {})
+			synctest.Wait()
+		}
+		checks := 0
+		checkEachValue := func() {
+			for _, value := range values {
+				send(protocol.CheckHolder{Key: "k", Value: value}.Request())
+				checks++
+			}
+		}
+
+		checkEachValue()
+		send(protocol.Acquire{Key: "k", Value: reader, TTL: time.Minute}.Request())
+		send(protocol.Acquire{Key: "k", Value: expiringReader, TTL: 95 * time.Millisecond}.Request())
+		checkEachValue()
+		time.Sleep(4 * tick)
+		checkEachValue()
+		for _, value := range []string{writer, longest, tooLong} { // The set of readers stays behind.
+			comp.betweenRequests(func() {
+				require.NoError(t, comp.server.Client().Set(t.Context(), "k", value, time.Minute).Err())
+				comp.model.Put("k", value, time.Minute)
+			})
+			checkEachValue()
+		}
+		comp.betweenRequests(func() { require.Equal(t, "all were compared", opCounts[protocol.OpCheckHolder] >= checks, true) })
+	})
 }
 
 func compareRandomRequests(t *testing.T, seed uint64, opCounts map[protocol.Op]int) {
@@ -263,7 +305,7 @@ func compareRandomRequests(t *testing.T, seed uint64, opCounts map[protocol.Op]i
 }
 
 // copyAfterRelease copies a long lock, releases or force-unlocks it, and copies it again.
-func copyAfterRelease(r *rand.Rand, sender *node.Redis) {
+func copyAfterRelease(r *rand.Rand, sender *transport.Router) {
 	lock := protocol.LongLock{Entry: protocol.Entry{Key: "k0", Value: randomValue(r)}, Left: 5995 * time.Millisecond}
 	copyLock := protocol.CopyLongLocks{
 		Copier:     lockerIDs[0],
@@ -282,7 +324,7 @@ func copyAfterRelease(r *rand.Rand, sender *node.Redis) {
 }
 
 // listAndCopyPlaceholder lists or copies a placeholder, and then copies it again after another request for its key.
-func listAndCopyPlaceholder(r *rand.Rand, sender *node.Redis) {
+func listAndCopyPlaceholder(r *rand.Rand, sender *transport.Router) {
 	const left = 5995 * time.Millisecond
 	placeholder := protocol.LongLock{Entry: protocol.Entry{Key: "k0", Value: randomValue(r)}, Left: left}
 	copyPlaceholder := protocol.CopyPlaceholders{
@@ -312,7 +354,7 @@ func listAndCopyPlaceholder(r *rand.Rand, sender *node.Redis) {
 }
 
 // resumeTwice sends two Resumes for one value, randomly mixed with a release and a further Resume, and then rolls back.
-func resumeTwice(r *rand.Rand, sender *node.Redis) {
+func resumeTwice(r *rand.Rand, sender *transport.Router) {
 	prefix := lockerIDs[0] + []string{"v", protocol.ReaderMark}[r.IntN(2)]
 	old, first, second, third := prefix+"old", prefix+"first", prefix+"second", prefix+"third"
 	for _, req := range []protocol.Request{
@@ -344,18 +386,13 @@ func randomRequest(r *rand.Rand, guard bool) protocol.Request {
 	}
 	if r.IntN(2) == 0 {
 		req.Key = keyspace.Slot(semaphoreFamily, r.IntN(3))
-		if n := r.IntN(10); n < 5 {
-			req.Op = protocol.OpSlots
+		switch r.IntN(10) {
+		case 0:
+			return protocol.Slots{Family: semaphoreFamily, SlotCount: 3}.Request()
+		case 1, 2, 3, 4:
 			req.Key = semaphoreFamily
 			req.Slots = 3
-			req.Live = time.Duration(1+r.IntN(4)) * 95 * time.Millisecond
-			switch n {
-			case 0, 1:
-				req.Op = protocol.OpLeaveSlots
-			case 2:
-				req.Token = 0
-			}
-			return req
+			return randomPoll(r, &req)
 		}
 	}
 	switch ttl := req.TTL; r.IntN(30) {
@@ -416,14 +453,9 @@ func randomRequest(r *rand.Rand, guard bool) protocol.Request {
 			req = protocol.Request{Op: protocol.OpSetMaxTTL, TTL: max(ttl, 1995*time.Millisecond)}
 		}
 	case 16, 17, 18, 19:
-		req.Op = protocol.OpEnter
-		req.Live = time.Duration(1+r.IntN(4)) * 95 * time.Millisecond
-		if r.IntN(6) == 0 {
-			req.Token = 0
-		}
+		req = randomPoll(r, &req)
 	case 20:
-		req.Op = protocol.OpLeave
-		req.Held = r.IntN(2) == 0
+		req = protocol.CheckHolder{Key: req.Key, Value: req.Value}.Request()
 	case 21, 22:
 		req.Op = protocol.OpAcquireAll
 		req.All = []protocol.Entry{{Key: "k0", Value: randomWriterValue(r)}, {Key: keyspace.Slot(semaphoreFamily, r.IntN(3)), Value: randomWriterValue(r)}}
@@ -443,6 +475,19 @@ func randomRequest(r *rand.Rand, guard bool) protocol.Request {
 		req.Next = protocol.WaiterName(randomWriterValue(r), req.TTL)
 	}
 	return req
+}
+
+// randomPoll returns a Poll that adds a waiter to a queue or, less often, removes it. The fields of waiter describe both.
+func randomPoll(r *rand.Rand, waiter *protocol.Request) protocol.Request {
+	entry := protocol.QueueEntry{
+		Waiter: protocol.WaiterName(waiter.Value, waiter.TTL),
+		Ticket: waiter.Token,
+		Live:   time.Duration(r.IntN(5)) * 95 * time.Millisecond,
+	}
+	return protocol.Request{
+		Op: protocol.OpPoll, Key: waiter.Key, Slots: waiter.Slots, Value: waiter.Value[:protocol.LockerIDLength],
+		Wake: entry.Live == 0, QueueEntries: []protocol.QueueEntry{entry},
+	}
 }
 
 // randomValue returns a reader's or a writer's value with equal probability.

@@ -159,10 +159,8 @@ func (s *Server) Answer(rules *protocol.Rules, req *protocol.Request) any {
 		return s.inspect(protocol.InspectOf(req))
 	case protocol.OpForce:
 		return s.force(protocol.ForceOf(req))
-	case protocol.OpEnter:
-		return s.enter(protocol.EnterOf(req))
-	case protocol.OpLeave:
-		return s.leave(protocol.LeaveOf(req))
+	case protocol.OpCheckHolder:
+		return s.checkHolder(protocol.CheckHolderOf(req))
 	case protocol.OpHandoff:
 		return s.handoff(rules, protocol.HandoffOf(req))
 	case protocol.OpPoll:
@@ -174,8 +172,6 @@ func (s *Server) Answer(rules *protocol.Rules, req *protocol.Request) any {
 	case protocol.OpEcho:
 		echo := protocol.EchoOf(req)
 		return boolResult(s.Publish(echo.Channel, echo.Text))
-	case protocol.OpLeaveSlots:
-		return s.leaveSlots(protocol.LeaveSlotsOf(req))
 	case protocol.OpMark:
 		return s.mark(rules)
 	case protocol.OpCatchUp:

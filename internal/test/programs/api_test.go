@@ -22,9 +22,6 @@ var publicDirs = []string{
 
 // exemptFunctions lists the functions that take a string or a slice, but need no entry in retentionCases.
 var exemptFunctions = []string{
-	// These have no state. As with strings.Cut, a result may be a part of an argument.
-	"node.ParseCommand", "node.ParseEpoch", "node.ParseReply", "node.Recognise",
-
 	// This returns only after the goroutines that use its arguments.
 	"schedule.Run",
 
@@ -33,9 +30,6 @@ var exemptFunctions = []string{
 
 	// These apply their options as redlocktest.Start does, and take seconds.
 	"redlocktest.NewCluster", "redlocktest.StartCluster",
-
-	// This method is meant to share its request, and documents that the request must never change.
-	"node.Redis.SendShared",
 }
 
 // Every public function that could retain its caller's memory must be in retentionCases or exemptFunctions.
@@ -85,7 +79,7 @@ func functionsWithStringOrSlice(t *testing.T, file string) (names []string) {
 }
 
 // typeWithStringOrSlice also matches the structs that have such fields, by their names.
-var typeWithStringOrSlice = regexp.MustCompile(`^(string$|\[\]|\.\.\.|map\[)|(Options|ClientOption|Request|Rules)$`)
+var typeWithStringOrSlice = regexp.MustCompile(`^(string$|\[\]|\.\.\.|map\[)|(Options|ClientOption)$`)
 
 func hasStringOrSlice(parameter *ast.Field) bool {
 	return typeWithStringOrSlice.MatchString(types.ExprString(parameter.Type))

@@ -12,7 +12,6 @@ import (
 	"github.com/quorumlock/redlock/fence"
 	redlockgocron "github.com/quorumlock/redlock/gocron"
 	"github.com/quorumlock/redlock/groups"
-	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/leader"
 	"github.com/quorumlock/redlock/multilock"
@@ -121,9 +120,6 @@ var retentionCases = map[string]func(*retentionFixture){
 	"redlock.NewClients": func(f *retentionFixture) {
 		f.mustKeep(redlock.NewClients(trackSlice(f, redlockrueidis.Client(rueidisOption(f))), f.trackedOptions()...))
 	},
-	"redlock.NewNodes": func(f *retentionFixture) {
-		f.mustKeep(redlock.NewNodes(trackSlice[node.Node](f, newPausedNode(f)), f.trackedOptions()...))
-	},
 	"redlock.Open": func(f *retentionFixture) {
 		f.mustKeep(redlock.Open(f.trackAll(newServer(f).URLs()...), f.trackedOptions()...))
 	},
@@ -161,25 +157,10 @@ var retentionCases = map[string]func(*retentionFixture){
 	"groups.Groups.Set":  func(f *retentionFixture) { f.mustKeep(newGroups(f).Set(f.trackAll("a", "b")...)) },
 	"groups.Groups.List": func(f *retentionFixture) { f.mustKeep(newGroups(f).List(f.Context(), f.track("name"))) },
 
-	"node.New": func(f *retentionFixture) { f.mustKeep(node.New(f.fleet.Clients()[0], nodeOptions(f))) },
-	"node.NewClient": func(f *retentionFixture) {
-		f.mustKeep(node.NewClient(redlockrueidis.Client(rueidisOption(f)), nodeOptions(f)))
-	},
 	"node.ParseURL": func(f *retentionFixture) { f.mustKeep(node.ParseURL(f.track("redis://user:secret@127.0.0.1:1"))) },
 	"node.ParseURL, a connection string": func(f *retentionFixture) {
 		f.mustKeep(node.ParseURL(f.track("127.0.0.1:1,user=name,password=secret")))
 	},
-	"node.Redis.Send": func(f *retentionFixture) { newPausedNode(f).Send(request(f), func(protocol.Reply) {}) },
-	"node.Redis.Send, prepared": func(f *retentionFixture) {
-		req := request(f)
-		req.Prepare()
-		newPausedNode(f).Send(req, func(protocol.Reply) {})
-	},
-	"node.Redis.Listen": func(f *retentionFixture) {
-		stop, _ := newPausedNode(f).Listen(f.track("id"), func(protocol.Message) {}, func(bool) {})
-		f.Cleanup(stop)
-	},
-	"node.Redis.Written": func(f *retentionFixture) { newPausedNode(f).Written(f.track("value")) },
 
 	"gocron.NewElector": func(f *retentionFixture) {
 		f.mustKeep(redlockgocron.NewElector(redlocktest.NewLocker(f), f.track("name")))
@@ -258,34 +239,6 @@ func newGroups(f *retentionFixture) *groups.Groups {
 	g, err := groups.Open(newServer(f).URLs())
 	f.mustKeep(g, err)
 	return g
-}
-
-func newPausedNode(f *retentionFixture) *node.Redis {
-	n := node.New(f.fleet.Clients()[2], node.Options{Timeout: time.Second})
-	f.mustKeep(n)
-	f.Cleanup(f.fleet.Node(2).Resume)
-	return n
-}
-
-func nodeOptions(f *retentionFixture) node.Options {
-	rules := protocol.Rules{Namespace: f.track("Namespace"), HashTag: f.track("HashTag")}
-	return node.Options{Name: f.track("Name"), Rules: rules, Timeout: time.Second}
-}
-
-func request(f *retentionFixture) protocol.Request {
-	return protocol.Request{
-		Op:           protocol.OpAcquireAll,
-		TTL:          time.Second,
-		Key:          f.track("Key"),
-		Value:        f.track("Value"),
-		Other:        f.track("Other"),
-		Next:         f.track("Next"),
-		Suffix:       f.track("Suffix"),
-		Standing:     protocol.Standing(f.track(string(protocol.Trying))),
-		Announce:     protocol.MessageKind(f.track(string(protocol.MessageFree))),
-		All:          trackSlice(f, protocol.Entry{Key: f.track("Entry.Key"), Value: f.track("Entry.Value")}),
-		QueueEntries: trackSlice(f, protocol.QueueEntry{Waiter: f.track("Waiter")}),
-	}
 }
 
 func rueidisOption(f *retentionFixture) rueidis.ClientOption {

@@ -9,14 +9,12 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/redis/go-redis/v9"
-
 	redlockgocron "github.com/quorumlock/redlock/gocron"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/test/fakenode"
 	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/leader"
 	"github.com/quorumlock/redlock/multilock"
-	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
@@ -155,29 +153,10 @@ var handlers = map[string]func(context.Context, service){
 		_ = s.locker.Shutdown(ctx)
 	},
 	"List that gives up between pages": func(ctx context.Context, s service) {
-		locker, err := redlock.NewNodes([]node.Node{endlessPages{}})
+		locker, err := redlock.NewClients(fakenode.Clients(endlessPages{}))
 		require.NoError(s.T, err)
 		defer locker.Close()
 		_, _ = locker.List(ctx, "")
-	},
-	"Check of an unresponsive node": func(ctx context.Context, s service) {
-		s.pauseMajority()
-		n := node.New(s.fleet.Clients()[0], node.Options{Timeout: time.Second})
-		s.Cleanup(n.Close)
-		_ = n.Check(ctx)
-	},
-	"Check with an OnConnect that outlasts it": func(ctx context.Context, s service) {
-		options := s.fleet.Node(0).Options()
-		options.OnConnect = func(ctx context.Context, _ *redis.Conn) error {
-			time.Sleep(2 * requestTimeout)
-			ctx.Value(requestIDKey{})
-			return nil
-		}
-		client := redis.NewClient(options)
-		s.Cleanup(func() { _ = client.Close() })
-		n := node.New(client, node.Options{Timeout: time.Second})
-		s.Cleanup(n.Close)
-		_ = n.Check(ctx)
 	},
 	"Resume that stops waiting for its second round": func(ctx context.Context, s service) {
 		value, err := s.mustLock(s.Context()).Detach()

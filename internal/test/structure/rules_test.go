@@ -9,7 +9,7 @@ import (
 // its source may import, and go-redis if it may import that. Tests may import anything.
 var mayImport = map[string]string{
 	"quorum":      "",
-	"node":        "quorum internal go-redis",
+	"node":        "internal go-redis",
 	"redlock":     "node quorum internal go-redis",
 	"multilock":   "redlock internal",
 	"groups":      "redlock multilock internal",
@@ -37,6 +37,7 @@ var layers = [][]string{
 	{"groups", "fence"},
 	{"multilock", "leader", "schedule"},
 	{"redlock"},
+	{"node"},
 	{"internal/locker/engine"},
 	{"internal/locker/acquire"},
 	{"internal/locker/held", "internal/locker/forceunlock"},
@@ -46,18 +47,17 @@ var layers = [][]string{
 	{"internal/locker/fleet", "internal/locker/subscriptions", "internal/locker/waiting"},
 	{"internal/locker/broadcast", "internal/locker/waiting/nodeview"},
 	{"internal/locker/settings", "internal/locker/held/timers", "internal/locker/waiting/nodeclock"},
-	{
-		"internal/locker/errs", "internal/locker/freeslots", "internal/locker/waitqueue/polladapter",
-		"internal/locker/waiting/slotlist",
-	},
-	{"node"},
+	{"internal/locker/errs", "internal/locker/freeslots", "internal/locker/waiting/slotlist"},
+	{"internal/redis/redisnode"},
 	{"internal/redis/transport", "internal/redis/goredis", "internal/redis/address"},
 	{"internal/redis/transport/upstream", "internal/redis/transport/pipeline", "internal/redis/transport/health"},
 	{"internal/redis/cluster", "internal/redis/servercheck", "internal/redis/goredis/dialer"},
 	{"internal/redis/goredis/userclient"},
-	{"internal/redis/driver", "internal/redis/transport/peers", "internal/redis/transport/ledger"},
+	{"internal/redis/driver", "internal/redis/transport/ledger"},
 	{"internal/redis/wire/printscript"},
 	{"internal/redis/wire"},
+	{"internal/nodeapi"},
+	{"internal/nodeapi/peers"},
 	{"internal/nodeerror"},
 	{"internal/protocol"},
 	{
@@ -69,7 +69,7 @@ var layers = [][]string{
 	{lockerHalf, redisHalf}, // These two contain only documentation.
 }
 
-// The two halves of internal/ never import each other: calls go from lockerHalf through package node to redisHalf.
+// The two halves of internal/ never import each other: lockerHalf calls redisHalf through the interface nodeapi.Node.
 const (
 	lockerHalf = "internal/locker"
 	redisHalf  = "internal/redis"
@@ -78,20 +78,22 @@ const (
 // sharedByBothHalves lists the only internal packages of the library that belong to neither half.
 var sharedByBothHalves = []string{
 	"internal/protocol", "internal/keyspace", "internal/nodeerror", "internal/opaque", "internal/padding",
-	"internal/limits", "internal/excerpt",
+	"internal/limits", "internal/excerpt", "internal/nodeapi", "internal/nodeapi/peers",
 }
 
-// clientSetup lists the packages of redisHalf that the public packages above node may import, to create and inspect
-// clients. They reach the rest only through a node.Node.
-var clientSetup = []string{
-	"internal/redis/address", "internal/redis/cluster", "internal/redis/goredis", "internal/redis/goredis/userclient",
+// redisHalfUsers maps each public package that may import redisHalf to the packages of it that it may import. Only the
+// constructors in package redlock may create nodes, and so join the two halves.
+var redisHalfUsers = map[string]string{
+	"redlock": "address cluster goredis/userclient redisnode transport",
+	"groups":  "address",
+	"node":    "address driver goredis/userclient wire",
 }
 
 // goRedisUsers lists the only packages of the library that may import go-redis or its adapter.
 var goRedisUsers = []string{
 	"internal/redis/goredis", "internal/redis/address", "internal/redis/cluster",
 	"internal/redis/goredis/neweroptions", "internal/redis/goredis/userclient",
-	"internal/redis/goredis/dialer", "internal/redis/goredis/resp",
+	"internal/redis/goredis/dialer", "internal/redis/goredis/resp", "internal/redis/redisnode",
 	"node", "redlock", "leader",
 }
 
@@ -130,18 +132,17 @@ func importViolation(pkg, path string) string {
 	if !isOurs {
 		return ""
 	}
-	mayUseBothHalves := layer < layerOf("node") && !isUnder(pkg, "internal")
 	switch {
 	case layerOf(target) <= layer:
 		return "it is not in a lower layer of the library"
-	case mayUseBothHalves:
-		if isUnder(target, redisHalf) && !slices.Contains(clientSetup, target) {
-			return "it is behind package node"
+	case isUnder(target, lockerHalf) && pkg == "node":
+		return "package node is only for client adapters"
+	case isUnder(target, redisHalf) && !isUnder(pkg, redisHalf):
+		if !slices.Contains(strings.Fields(redisHalfUsers[pkg]), strings.TrimPrefix(target, redisHalf+"/")) {
+			return "the redis half is behind nodeapi.Node"
 		}
-	case isUnder(target, lockerHalf) && !isUnder(pkg, lockerHalf):
-		return "only the public packages above node may import the locker half"
-	case isUnder(target, redisHalf) && !isUnder(pkg, redisHalf) && pkg != "node":
-		return "the redis half is behind package node"
+	case isUnder(target, lockerHalf) && isUnder(pkg, "internal") && !isUnder(pkg, lockerHalf):
+		return "only the public packages may import the locker half"
 	}
 	return ""
 }

@@ -7,8 +7,9 @@ import (
 	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
 	"github.com/quorumlock/redlock/groups"
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/nodeapi"
 	"github.com/quorumlock/redlock/internal/redis/address"
-	"github.com/quorumlock/redlock/internal/redis/goredis"
+	"github.com/quorumlock/redlock/internal/redis/redisnode"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 )
@@ -68,8 +69,7 @@ func (l *lockers) closeClients() {
 	}
 }
 
-// nodeMaker makes redlock.NewClients connect to an address in the same way as redlock.Open. NewNode must match
-// newNodeAt in that package, or the numbers would not apply to applications.
+// nodeMaker makes redlock.NewClients connect to an address in the same way as redlock.Open.
 type nodeMaker struct {
 	// Client is nil, because NewClients calls only NewNode.
 	node.Client
@@ -79,17 +79,8 @@ type nodeMaker struct {
 }
 
 // NewNode is called by redlock.NewClients.
-func (m *nodeMaker) NewNode(options node.Options) (*node.Redis, node.Node) {
-	options.Name = m.address.Name()
-	options.Witness = m.address.Guard == address.GuardWitness
-	if m.address.IsWholeCluster() {
-		client := m.address.NewClusterClient(options.Timeout)
-		m.redisClient = client
-		n := node.New(client, options)
-		return n, n
-	}
-	client := m.address.NewLockerClient(options.Timeout)
+func (m *nodeMaker) NewNode(options nodeapi.Options) nodeapi.Node {
+	n, client := redisnode.At(m.address, options)
 	m.redisClient = client
-	n := node.NewClient(goredis.NewInSlot(client.Client, client.HashSlot, options.Timeout), options)
-	return n, n
+	return n
 }

@@ -10,10 +10,10 @@ import (
 	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
 	"github.com/quorumlock/redlock/internal/locker/errs"
+	"github.com/quorumlock/redlock/internal/nodeapi"
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/redis/address"
-	"github.com/quorumlock/redlock/internal/redis/goredis"
-	"github.com/quorumlock/redlock/node"
+	"github.com/quorumlock/redlock/internal/redis/redisnode"
 	"github.com/quorumlock/redlock/quorum"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
@@ -103,7 +103,7 @@ func (s *session) checkNode(a *address.Address) error {
 	const timeout = connect.DiagnosticTimeout
 	client := a.NewClient(timeout)
 	defer client.Close()
-	conn := node.NewClient(goredis.NewInSlot(client, a.HashSlot, timeout), node.Options{Timeout: timeout})
+	conn := redisnode.InSlot(client, a.HashSlot, nodeapi.Options{Timeout: timeout})
 	defer conn.Close()
 	return conn.Check(s.ctx)
 }

@@ -70,7 +70,7 @@ var ErrKeysAreSharded = errors.New("cannot scan keys that are sharded across sev
 // FindShardedNode returns the name of a node that has been found to have its keys on several servers, if there is one.
 func FindShardedNode(lockers ...*redlock.Locker) (name string, found bool) {
 	for _, locker := range lockers {
-		for _, n := range opaque.Pointer(locker).Acquirer().Group.OwnedNodes {
+		for _, n := range opaque.Pointer(locker).Acquirer().Group.Nodes {
 			if !n.HasOneServer() {
 				return n.Addr(), true
 			}

@@ -12,10 +12,12 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/nodeapi"
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/driver"
 	"github.com/quorumlock/redlock/internal/redis/goredis"
+	"github.com/quorumlock/redlock/internal/redis/redisnode"
 	"github.com/quorumlock/redlock/internal/redis/servercheck"
 	"github.com/quorumlock/redlock/node"
 )
@@ -111,13 +113,13 @@ func readFailoverLag(ctx context.Context, client *redis.Client) (time.Duration, 
 // probeScripts runs a read-only script of the library in the same way as a Locker does. It also checks that the
 // library would be able to detect a restart of the node, and whether a new node has other keys.
 func (n *nodeReport) probeScripts(ctx context.Context, client *redis.Client, lockKey string, keys keyspace.Space) {
-	options := node.Options{Timeout: client.Options().ReadTimeout}
+	options := nodeapi.Options{Timeout: client.Options().ReadTimeout}
 	options.Namespace = string(n.space.Namespace) // The node adds the hash tag of a voter.
 	var slot *driver.HashSlot
 	if n.Voter != nil {
 		slot = &n.Voter.listed
 	}
-	conn := node.NewClient(goredis.NewInSlot(client, slot, options.Timeout), options)
+	conn := redisnode.InSlot(client, slot, options)
 	defer conn.Close()
 	ask := func(req protocol.Request) protocol.Reply {
 		replies := make(chan protocol.Reply, 1)

@@ -15,9 +15,11 @@ import (
 	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/nodeapi"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/address"
 	"github.com/quorumlock/redlock/internal/redis/goredis"
+	"github.com/quorumlock/redlock/internal/redis/redisnode"
 	"github.com/quorumlock/redlock/internal/redis/servercheck"
 	"github.com/quorumlock/redlock/node"
 )
@@ -90,7 +92,7 @@ func (n *nodeReport) probeServer(ctx context.Context, client *redis.Client, keys
 	for range 3 {
 		// The connection is opened without restart detection. That feature would write to the node and begin its
 		// quarantine, and the doctor must change nothing.
-		conn := node.New(client, node.Options{Timeout: opts.ReadTimeout})
+		conn := redisnode.New(client, nodeapi.Options{Timeout: opts.ReadTimeout})
 		defer conn.Close()
 		// A replica counts as reachable, and is reported by its role later.
 		if err := conn.Check(ctx); err != nil && !errors.Is(err, node.ErrReplica) {

@@ -12,7 +12,9 @@ import (
 	"github.com/quorumlock/redlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/connect"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
+	"github.com/quorumlock/redlock/internal/nodeapi"
 	"github.com/quorumlock/redlock/internal/nodeerror"
+	"github.com/quorumlock/redlock/internal/redis/redisnode"
 	"github.com/quorumlock/redlock/internal/redis/servercheck"
 	"github.com/quorumlock/redlock/internal/redis/wire"
 	"github.com/quorumlock/redlock/node"
@@ -135,7 +137,7 @@ func (c *Command) recountNode(n connect.Node, client redis.UniversalClient) reco
 // countReplicas returns the replicas of a master behind Sentinel as its scripts count them, and changes nothing.
 func (c *Command) countReplicas(ctx context.Context, n connect.Node, client redis.UniversalClient) (wire.ReplicaCounts, error) {
 	// The library's own connection explains a wrong password, and any other fault of the server.
-	conn := node.New(client, node.Options{Timeout: c.TimeoutOr(connect.DiagnosticTimeout)})
+	conn := redisnode.New(client, nodeapi.Options{Timeout: c.TimeoutOr(connect.DiagnosticTimeout)})
 	defer conn.Close()
 	if err := conn.Check(ctx); err != nil {
 		return wire.ReplicaCounts{}, err

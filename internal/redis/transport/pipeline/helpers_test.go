@@ -63,8 +63,27 @@ func encodeAndReply(t *testing.T, p *Pipeline[int], entries []Entry[int], encodi
 	if len(commands) != len(replies) {
 		t.Fatalf("got %d commands, want %d", len(commands), len(replies))
 	}
-	copy(results, replies)
+	for i, reply := range replies {
+		results[i] = withReceipt(commands[i], reply)
+	}
 	p.SplitResults()
+}
+
+// withReceipt adds the receipt of a command to its result, as receipt.lua does unless all locks have the usual grant.
+func withReceipt(command []any, result wire.Result) wire.Result {
+	if _, isLoad := wire.ParseLoad(command); isLoad || result.Value == nil {
+		return result
+	}
+	receipt := int64(wire.ReceiptOf(command))
+	list, isList := result.Value.([]any)
+	if !isList {
+		return wire.Result{Value: []any{receipt, result.Value}}
+	}
+	var pairs []any
+	for i, element := range list {
+		pairs = append(pairs, []any{receipt - int64(i+1), element})
+	}
+	return wire.Result{Value: pairs}
 }
 
 // listOf returns the reply of a script that has one result for each lock.

@@ -11,7 +11,6 @@ import (
 
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/internal/redis/driver"
 	"github.com/quorumlock/redlock/internal/redis/wire"
 )
 
@@ -47,8 +46,6 @@ type entryGroup[C any] struct {
 type Pipeline[C any] struct {
 	// Encoder must be configured before the first call of Encode.
 	Encoder wire.Encoder
-	// Client determines whether commands carry a [wire.Receipt]. The Pipeline sends nothing through it.
-	Client driver.Client
 	// KeysOnManyServers is true if keys are spread over several servers, as in a Redis Cluster. Requests can then share
 	// neither a command nor the loading of a script.
 	KeysOnManyServers bool
@@ -113,7 +110,7 @@ func (p *Pipeline[C]) Encode(entries []Entry[C], encoding Encoding) (commands []
 			needsScript = false
 		}
 		withSource := encoding.withSources || needsScript
-		group := entryGroup[C]{entries: entries[:count], receipt: driver.NewReceipt(p.Client)}
+		group := entryGroup[C]{entries: entries[:count], receipt: wire.NewReceipt()}
 		p.add(p.encodeCommand(group, withSource), group)
 		entries = entries[count:]
 	}

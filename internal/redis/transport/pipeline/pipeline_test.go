@@ -9,7 +9,6 @@ import (
 
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/internal/redis/driver"
 	"github.com/quorumlock/redlock/internal/redis/wire"
 )
 
@@ -87,13 +86,13 @@ func kindOfCommand(words []any) string {
 // Two releases share one command, so its result must be a list of exactly two elements.
 func TestResultOfTheWrongShapeIsAnErrorForEachRequest(t *testing.T) {
 	t.Parallel()
-	req := protocol.Release{Key: "k", Value: "mine"}.Request()
-	for _, value := range []any{int64(1), []any{int64(1)}, []any{int64(1), int64(1), int64(1)}} {
-		parts := entriesOf(&req, &req)
-		entryGroup[int]{entries: parts}.splitResult(wire.Result{Value: value})
-		for _, part := range parts {
-			reply := wire.ParseReply(&req, part.Result, &protocol.Rules{})
-			assertEqual(t, fmt.Sprint(value, ": ", reply.Err), strings.Contains(fmt.Sprint(reply.Err), fmt.Sprint("unexpected reply ", value)), true)
+	receipt := wire.NewReceipt()
+	own := int64(receipt)
+	for _, value := range []any{own, []any{own}, []any{own, int64(1), int64(1)}} {
+		entries := entriesOf(releaseOf("a"), releaseOf("b"))
+		entryGroup[int]{entries: entries, receipt: receipt}.splitResult(wire.Result{Value: value})
+		for _, entry := range entries {
+			assertEqual(t, fmt.Sprint(value), entry.Result, wire.Result{Err: nodeerror.ErrStrayReply})
 		}
 	}
 }
@@ -133,15 +132,10 @@ func TestCommandsMayBeRetainedUnlessWordsAreReused(t *testing.T) {
 	assertEqual(t, "retained command", fmt.Sprint(retained), want)
 }
 
-type clientWithReceipts struct{ driver.Client }
-
-func (clientWithReceipts) CarriesReceipts() {}
-
 // A receipt is a command's last argument, which its script returns with the result. A reply without the right receipt
 // may belong to another command, and becomes ErrStrayReply.
 func TestResultCountsOnlyWithTheReceiptOfItsCommand(t *testing.T) {
 	p := newPipeline()
-	p.Client = clientWithReceipts{}
 	inspect := new(protocol.Inspect{Key: "k"}.Request())
 	entries := entriesOf(inspect, inspect, inspect)
 	commands, results := p.Encode(entries, p.FirstEncoding())

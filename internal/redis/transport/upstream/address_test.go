@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/nodeapi/peers"
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/redis/driver"
-	"github.com/quorumlock/redlock/internal/redis/transport/peers"
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 

@@ -99,7 +99,7 @@ func (c *Conn) doAndVerifyServer(ctx context.Context, commands [][]any, results 
 	allCommands := append([][]any{{"info", "server"}}, commands...)
 	allResults := make([]wire.Result, len(allCommands))
 	err := c.raw.Do(ctx, allCommands, allResults)
-	if servercheck.IsStray(c, allCommands[0], allResults[0]) {
+	if servercheck.IsStray(allCommands[0], allResults[0]) {
 		return nodeerror.ErrStrayReply
 	}
 	if info, ok := allResults[0].Value.(string); ok && servercheck.InfoField(info, "run_id") != c.runID {
@@ -163,13 +163,6 @@ func (c *Conn) ConfigureEncoder(encoder *wire.Encoder) {
 		rules.Sentinel = false
 	}
 	encoder.Configure(rules, c.facts.MaxTTL(), c.facts.evictionState.Load().(wire.EvictionState))
-}
-
-// ChecksReplies reports whether to look for replies that belong to another command (R21). It is exported because
-// [servercheck.IsStray] finds it through a type assertion.
-func (c *Conn) ChecksReplies() bool {
-	_, ok := c.facts.client.(driver.ReceiptCarrier)
-	return ok
 }
 
 // runScript sends the command of one script outside any batch, and returns its checked result.

@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/nodeapi/peers"
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/driver"
-	"github.com/quorumlock/redlock/internal/redis/transport/peers"
 	"github.com/quorumlock/redlock/internal/redis/wire"
 )
 
@@ -121,7 +121,7 @@ func (f *Facts) MayBeReplaced() bool {
 	return f.hashSlot != nil || f.target.Failover || f.FailoverLag() > 0
 }
 
-// NewFor reports whether the fleet looks newly created, and for how long it has. node.Redis.NewFor has the details.
+// NewFor reports whether the fleet looks newly created, and for how long it has. nodeapi.Description has the details.
 func (f *Facts) NewFor() (age time.Duration, isNew bool) { return f.epochs.NewFor(f.options.N) }
 
 // ConnectTimeout returns the time for making a connection to a server that does not stall. That takes several round

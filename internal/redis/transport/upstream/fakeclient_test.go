@@ -195,10 +195,16 @@ func (c *fakeConn) Do(ctx context.Context, commands [][]any, results []wire.Resu
 		if commandName(command) == "admit" {
 			c.client.recordAdmit(command[0].(string))
 		}
+		if command[0] == "eval" && command[1] == wire.EmptyScript()[1] && answer == int64(0) {
+			answer = int64(len(wire.KeysOf(command)))
+		}
 		if command[0] == "evalsha" && c.redis.lacksScripts {
 			answer = errNoScript
 		}
 		results[i] = resultOf(answer)
+		if commandName(command) == "admit" && results[i].Value != nil {
+			results[i].Value = []any{int64(wire.ReceiptOf(command)), answer}
+		}
 		firstErr = cmp.Or(firstErr, results[i].Err)
 	}
 	return firstErr

@@ -9,7 +9,6 @@ import (
 
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/internal/redis/driver"
 	"github.com/quorumlock/redlock/internal/redis/servercheck"
 	"github.com/quorumlock/redlock/internal/redis/wire"
 	"github.com/quorumlock/redlock/quorum"
@@ -68,7 +67,7 @@ func (g *guard) sendAdmit(ctx context.Context, conn *Conn, req *protocol.Request
 	var encoder wire.Encoder
 	conn.ConfigureEncoder(&encoder)
 	send := func(withSource bool) wire.Result {
-		receipt := driver.NewReceipt(g.client)
+		receipt := wire.NewReceipt()
 		command := encoder.Encode([]*protocol.Request{req}, withSource, receipt)
 		return runScript(ctx, conn, command, receipt)
 	}

@@ -165,7 +165,7 @@ func (s *slot) sendRollCall(ctx context.Context, conn driver.Conn, req wire.Roll
 	rules := *s.Rules()
 	rules.Lag = s.FailoverLag()
 	rules.Witness = s.usesWitness.Load()
-	receipt := driver.NewReceipt(s.client)
+	receipt := wire.NewReceipt()
 	command := req.Command(&rules, receipt)
 	wire.TrimKeys(command, s.space().HookPrefix) // A raw driver.Conn does not trim keys as Conn.Do does.
 	result := runScript(ctx, conn, command, receipt)

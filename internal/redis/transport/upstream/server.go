@@ -5,9 +5,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/nodeapi/peers"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/driver"
-	"github.com/quorumlock/redlock/internal/redis/transport/peers"
 )
 
 // Options configure a [Server].
@@ -21,7 +21,7 @@ type Options struct {
 	// HedgeInterval is how long [Server.ConnectWithHedges] waits before it starts each additional handshake.
 	HedgeInterval time.Duration
 
-	// The remaining fields are copied from transport.Options, which documents them.
+	// The remaining fields are copied from nodeapi.Options, which documents them.
 
 	protocol.Rules
 	Name              string

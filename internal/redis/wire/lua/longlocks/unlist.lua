@@ -11,8 +11,8 @@ local function leave_barrier(key, value)
   end
 end
 
--- unlist_long_lock removes a value from the list of long locks, if it is there. With a mark it leaves a
--- tombstone; see long-lock-list.lua. Leave that out for a value that may be held on other nodes.
+-- unlist_long_lock removes a value from the list of long locks, if it is there, and leaves a tombstone
+-- with the mark; see long-lock-list.lua.
 local function unlist_long_lock(key, value, tombstone_mark)
   if remove_entry_of(long_locks_key, key, value, tombstone_mark) then
     leave_barrier(key, value)

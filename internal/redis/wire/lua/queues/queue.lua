@@ -142,12 +142,6 @@ local function prolong_queue(queue)
   redis.call('PEXPIRE', queue, '5000')
 end
 
--- put_entry adds an entry to a queue, or refreshes it.
-local function put_entry(queue, entry, ticket, lifetime)
-  redis.call('ZADD', queue, ticket, entry, lapse_score(lifetime), '!' .. entry)
-  prolong_queue(queue)
-end
-
 -- first_entry_for returns the first entry whose waiter can use a slot, or nil.
 local function first_entry_for(queue, slot)
   for entry in entries(queue) do

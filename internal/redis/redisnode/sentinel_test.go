@@ -1,4 +1,4 @@
-package node_test
+package redisnode_test
 
 // These tests run in real time, because blocking on a go-redis mutex would stop the clock of a synctest bubble.
 

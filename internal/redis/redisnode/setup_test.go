@@ -1,4 +1,4 @@
-package node_test
+package redisnode_test
 
 // These tests cover go-redis connection setup steps that can outlast a request: dialing, credentials and OnConnect.
 
@@ -16,11 +16,18 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/auth"
 
+	"github.com/quorumlock/redlock/internal/nodeapi"
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/redis/redisnode"
+	"github.com/quorumlock/redlock/internal/redis/transport"
 	"github.com/quorumlock/redlock/internal/test/racecrash"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 	"github.com/quorumlock/redlock/redlocktest"
 )
+
+// nodeTimeout is the default node timeout for the tests in this package.
+const nodeTimeout = 100 * time.Millisecond
 
 // slowStepTime is much longer than the connection timeout, which is eight node timeouts.
 const slowStepTime = 30 * nodeTimeout
@@ -116,14 +123,22 @@ func newSlowClient(t *testing.T, option string, step *slowStep) *redis.Client {
 	return client
 }
 
-func newNode(t *testing.T, client redis.UniversalClient) *node.Redis {
-	n := node.New(client, node.Options{Timeout: nodeTimeout})
+func newNode(t *testing.T, client redis.UniversalClient) *transport.Router {
+	n := redisnode.New(client, nodeapi.Options{Timeout: nodeTimeout})
 	t.Cleanup(n.Close)
 	return n
 }
 
+// sendAcquire sends an acquire to the node and waits for the reply.
+func sendAcquire(n nodeapi.Node) protocol.Reply {
+	replies := make(chan protocol.Reply, 1)
+	request := protocol.Request{Op: protocol.OpAcquire, Key: "key", Value: "value", TTL: time.Second}
+	n.Send(request, func(reply protocol.Reply) { replies <- reply })
+	return <-replies
+}
+
 // waitForGrant retries an acquire until it is granted, and returns the errors of the failed attempts.
-func waitForGrant(t *testing.T, n node.Node, timeout time.Duration) (errs []error) {
+func waitForGrant(t *testing.T, n nodeapi.Node, timeout time.Duration) (errs []error) {
 	t.Helper()
 	for deadline := time.Now().Add(timeout); time.Now().Before(deadline); time.Sleep(nodeTimeout) {
 		reply := sendAcquire(n)
@@ -165,7 +180,7 @@ func TestSlowProviderFinishesAndIsNamedInErrors(t *testing.T) {
 // The check of a new Locker waits for a provider that needs several node timeouts, so that the first lock succeeds.
 func TestFirstCheckWaitsForTheProvider(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := node.New(newSlowClient(t, "CredentialsProviderContext", new(slowStep)), node.Options{Timeout: slowStepTime / 7})
+		n := redisnode.New(newSlowClient(t, "CredentialsProviderContext", new(slowStep)), nodeapi.Options{Timeout: slowStepTime / 7})
 		defer n.Close()
 		if err := n.Check(t.Context()); err != nil {
 			t.Error(err)
@@ -243,6 +258,41 @@ func TestSubscriptionThatFinishesAfterCloseIsEnded(t *testing.T) {
 		time.Sleep(slowStepTime)
 		if left := client.Options().StreamingCredentialsProvider.(*slowStream).subscriptions.Load(); left != 0 {
 			t.Errorf("%d subscriptions are left", left)
+		}
+	})
+}
+
+// A slow credentials provider is not called concurrently, and requests do not wait for it.
+func TestSlowCredentialsProviderIsNotCalledAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var slow atomic.Bool
+		var slowCalls atomic.Int32
+		testEnded := make(chan struct{})
+		defer close(testEnded)
+		options := redlocktest.New(t, 1, redlocktest.Piped()).Node(0).Options()
+		options.CredentialsProvider = func() (user, password string) {
+			if slow.Load() {
+				slowCalls.Add(1)
+				<-testEnded
+			}
+			return "", ""
+		}
+		client := redis.NewClient(options)
+		defer client.Close()
+		n := redisnode.New(client, nodeapi.Options{Timeout: nodeTimeout})
+		defer n.Close()
+
+		sendAcquire(n)
+		slow.Store(true)
+		time.Sleep(61 * time.Second) // Credentials are refreshed once a minute.
+		for range 3 {
+			if reply := sendAcquire(n); reply.Vote != quorum.Granted {
+				t.Fatalf("vote %v with error %v, want a grant", reply.Vote, reply.Err)
+			}
+		}
+		synctest.Wait()
+		if got := slowCalls.Load(); got != 1 {
+			t.Errorf("the provider has %d calls in progress, want 1", got)
 		}
 	})
 }

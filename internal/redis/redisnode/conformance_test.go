@@ -1,4 +1,4 @@
-package node_test
+package redisnode_test
 
 import (
 	"testing"
@@ -6,7 +6,10 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/internal/nodeapi"
 	"github.com/quorumlock/redlock/internal/redis/goredis"
+	"github.com/quorumlock/redlock/internal/redis/redisnode"
+	"github.com/quorumlock/redlock/internal/redis/transport"
 	"github.com/quorumlock/redlock/internal/test/conformance"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/node"
@@ -33,7 +36,7 @@ func TestGoRedisDuplex(t *testing.T) {
 func TestGoRedis(t *testing.T) {
 	slowtest.SkipUnlessEnabledOrRace(t)
 	t.Parallel()
-	conformance.Test(t, func(n *redlocktest.Node, o node.Options, dial conformance.Dial) *node.Redis {
-		return node.New(dialingClient(t, n, dial), o)
+	conformance.Test(t, func(n *redlocktest.Node, o nodeapi.Options, dial conformance.Dial) *transport.Router {
+		return redisnode.New(dialingClient(t, n, dial), o)
 	})
 }

@@ -1,4 +1,4 @@
-package node_test
+package transport_test
 
 import (
 	"context"
@@ -12,16 +12,17 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/redis/go-redis/v9"
-
+	"github.com/quorumlock/redlock/internal/nodeapi"
+	"github.com/quorumlock/redlock/internal/nodeapi/peers"
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/redis/transport"
 	"github.com/quorumlock/redlock/internal/redis/wire"
+	"github.com/quorumlock/redlock/internal/test/model"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
-	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// nodeTimeout is the default node timeout for the tests in this package.
+// nodeTimeout is the node timeout of the tests in this file.
 const nodeTimeout = 100 * time.Millisecond
 
 // serverState is the state of the server behind a grantingClient.
@@ -56,8 +57,8 @@ func newGrantingClient(target node.Target) *grantingClient {
 }
 
 // newNode returns a node that uses the client and is closed at the end of the test.
-func (c *grantingClient) newNode(t *testing.T) *node.Redis {
-	n := node.NewClient(c, node.Options{Name: "granting", Timeout: nodeTimeout, Peers: node.NewPeers()})
+func (c *grantingClient) newNode(t *testing.T) *transport.Router {
+	n := transport.NewRouter(c, nodeapi.Options{Name: "granting", Timeout: nodeTimeout, Peers: peers.NewGroup()})
 	t.Cleanup(n.Close)
 	return n
 }
@@ -107,9 +108,9 @@ func (c *grantingClient) reply(words []any) any {
 		if c.echoText == "" {
 			c.echoText = command.Requests[0].Next
 		}
-		return int64(1)
+		return model.WithReceipt(wire.ReceiptOf(words), command, []any{int64(1)})
 	}
-	return slices.Repeat([]any{int64(0)}, len(command.Requests))
+	return model.WithReceipt(wire.ReceiptOf(words), command, slices.Repeat([]any{int64(0)}, len(command.Requests)))
 }
 
 // grantingConn is a connection of a grantingClient.
@@ -131,7 +132,7 @@ func (c grantingConn) Do(_ context.Context, commands [][]any, results []node.Res
 }
 
 // sendAcquire sends an acquire to the node and waits for the reply.
-func sendAcquire(n node.Node) protocol.Reply {
+func sendAcquire(n nodeapi.Node) protocol.Reply {
 	replies := make(chan protocol.Reply, 1)
 	request := protocol.Request{Op: protocol.OpAcquire, Key: "key", Value: "value", TTL: time.Second}
 	n.Send(request, func(reply protocol.Reply) { replies <- reply })
@@ -227,41 +228,6 @@ func TestSubscriptionToAReplacedServerIsNotReportedUp(t *testing.T) {
 		synctest.Wait()
 		if got := reports.Load(); got != 0 {
 			t.Errorf("%d reports about the subscription, want none", got)
-		}
-	})
-}
-
-// A slow credentials provider is not called concurrently, and requests do not wait for it.
-func TestSlowCredentialsProviderIsNotCalledAgain(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var slow atomic.Bool
-		var slowCalls atomic.Int32
-		testEnded := make(chan struct{})
-		defer close(testEnded)
-		options := redlocktest.New(t, 1, redlocktest.Piped()).Node(0).Options()
-		options.CredentialsProvider = func() (user, password string) {
-			if slow.Load() {
-				slowCalls.Add(1)
-				<-testEnded
-			}
-			return "", ""
-		}
-		client := redis.NewClient(options)
-		defer client.Close()
-		n := node.New(client, node.Options{Timeout: nodeTimeout})
-		defer n.Close()
-
-		sendAcquire(n)
-		slow.Store(true)
-		time.Sleep(61 * time.Second) // Credentials are refreshed once a minute.
-		for range 3 {
-			if reply := sendAcquire(n); reply.Vote != quorum.Granted {
-				t.Fatalf("vote %v with error %v, want a grant", reply.Vote, reply.Err)
-			}
-		}
-		synctest.Wait()
-		if got := slowCalls.Load(); got != 1 {
-			t.Errorf("the provider has %d calls in progress, want 1", got)
 		}
 	})
 }
