@@ -202,7 +202,6 @@ func TestErrorsDoNotGrowWithTheInput(t *testing.T) {
 		"namespace on a cluster": open(nil, "redis+cluster://a?namespace={"+long),
 		"duplicate node names":   errorOf(redlock.New(nil, redlock.WithNodeNames(long, long))),
 		"table name":             errorOf(fence.New(nil, fence.SQLite, fence.WithTable("-"+long))),
-		"leader's table name":    leader.FenceSQL(t.Context(), nil, "-"+long, 1),
 		"node name":              &redlock.NodeError{Node: long, Err: node.ErrTimeout},
 		"unreleased lock":        &redlock.UnreleasedError{Names: []string{long}},
 	} {

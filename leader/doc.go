@@ -29,7 +29,7 @@
 // with each term, so the data store can reject a write whose token is lower than the highest it has seen.
 //
 // For a SQL database, pass the Term to package [github.com/quorumlock/redlock/fence]. For data in Redis, use
-// [FenceRedis]. [FenceSQL] and [FencePgx] are alternatives to package fence that need a table for each election.
+// [FenceRedis].
 //
 // [assumptions]: https://github.com/quorumlock/redlock/blob/main/docs/safety.md#assumptions
 package leader

@@ -26,7 +26,7 @@ var exemptFunctions = []string{
 	"schedule.Run",
 
 	// These only run commands on a client, and wait for their results.
-	"leader.FencePgx", "leader.FenceRedis", "leader.FenceSQL", "redlocktest.SlotMove.MoveKeys",
+	"leader.FenceRedis", "redlocktest.SlotMove.MoveKeys",
 
 	// These apply their options as redlocktest.Start does, and take seconds.
 	"redlocktest.NewCluster", "redlocktest.StartCluster",

@@ -1,4 +1,4 @@
-// Package fencing_test tests package fence, the SQL fences of package leader and the manual's SQL on real databases.
+// Package fencing_test tests package fence and the manual's SQL on real databases.
 // On Linux, the tests start their own PostgreSQL, PgBouncer and MariaDB on loopback, from the distribution's packages:
 //
 //	go -C internal/test/programs test -count=1 ./fencing

@@ -53,7 +53,7 @@ func deletionStatements(t *testing.T, dialect fence.Dialect) []string {
 
 // A new SQL block in the manual needs a test in this package.
 func TestEverySQLBlockIsAccountedFor(t *testing.T) {
-	tested := map[string]int{"docs/reference.md": 7}
+	tested := map[string]int{"docs/reference.md": 7, "docs/upgrading.md": 1}
 	pages, err := filepath.Glob(repositoryRoot + "/docs/*.md")
 	require.NoError(t, err)
 	for _, page := range pages {
