@@ -104,7 +104,7 @@ func (t *Table) checkGrants(grants []grant, upsert upsertFunc) error {
 		}
 		if highest > int64(g.token) {
 			return fmt.Errorf("%w: %.100q: token %d is below %d (if new holders fail too,"+
-				" see docs/reference.md#valid-holders-that-receive-errstale)", ErrStale, g.name, g.token, highest)
+				" see docs/fencing.md#valid-holders-that-receive-errstale)", ErrStale, g.name, g.token, highest)
 		}
 	}
 	return nil

@@ -63,6 +63,6 @@
 // pg_terminate_backend. SQLite has no such limits, so you must terminate the suspended process.
 //
 // [clock assumptions]: https://github.com/quorumlock/redlock/blob/main/docs/safety.md#clocks
-// [errors to retry]: https://github.com/quorumlock/redlock/blob/main/docs/reference.md#retrying-transactions
-// [delete old rows]: https://github.com/quorumlock/redlock/blob/main/docs/reference.md#deleting-old-rows
+// [errors to retry]: https://github.com/quorumlock/redlock/blob/main/docs/fencing.md#retrying-transactions
+// [delete old rows]: https://github.com/quorumlock/redlock/blob/main/docs/fencing.md#deleting-old-rows
 package fence

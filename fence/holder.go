@@ -23,7 +23,7 @@ import (
 // If new holders keep receiving ErrStale, the table has a higher token than the nodes issue. The manual describes the
 // [remedy].
 //
-// [remedy]: https://github.com/quorumlock/redlock/blob/main/docs/reference.md#valid-holders-that-receive-errstale
+// [remedy]: https://github.com/quorumlock/redlock/blob/main/docs/fencing.md#valid-holders-that-receive-errstale
 var ErrStale = errors.New("fence: stale lock holder")
 
 // Holder is the lock that a transaction runs under. It must be one of the following:

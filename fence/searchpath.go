@@ -40,7 +40,7 @@ func (t *Table) checkSearchPath(ctx context.Context) error {
 	existing := cmp.Or(strings.Join(path.withTable, ", "), "none")
 	return configError(fmt.Sprintf("the table name %s is ambiguous on the search path %s (schemas with the table: %.200s):"+
 		" use fence.WithTable(%q) in every application that writes the same data,"+
-		" or fence.WithTable(%q) if schema %s has its own data (see docs/reference.md#search-paths)",
+		" or fence.WithTable(%q) if schema %s has its own data (see docs/fencing.md#search-paths)",
 		t.name, strings.Join(path.schemas, ", "), existing, shared+"."+t.name, own+"."+t.name, own))
 }
 

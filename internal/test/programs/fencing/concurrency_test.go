@@ -44,7 +44,7 @@ func isRetryable(reference string, err error) bool {
 
 // withRetries follows the reference page's advice on errors.
 func withRetries(t *testing.T, run runTx) runTx {
-	reference := mustReadFile(t, "docs/reference.md")
+	reference := mustReadFile(t, "docs/fencing.md")
 	return func(token uint64, fn func(*sql.Tx) error) error {
 		for {
 			if err := run(token, fn); !isRetryable(reference, err) {
@@ -203,7 +203,7 @@ func TestLockTimeoutIsRetryable(t *testing.T) {
 		previous := db.mustBegin(t)
 		require.NoError(t, fences.Check(t.Context(), previous, olderHolder))
 		err := fences.Tx(t.Context(), newerHolder, deposit)
-		require.Equal(t, fmt.Sprint(err, " is retryable"), isRetryable(mustReadFile(t, "docs/reference.md"), err), true)
+		require.Equal(t, fmt.Sprint(err, " is retryable"), isRetryable(mustReadFile(t, "docs/fencing.md"), err), true)
 		require.NoError(t, previous.Commit())
 		require.NoError(t, fences.Tx(t.Context(), newerHolder, deposit))
 		db.requireBalance(t, 100)

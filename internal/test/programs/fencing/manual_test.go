@@ -42,18 +42,18 @@ func mustQuote(t *testing.T, path, pattern string) (quotations []string) {
 
 // referenceStatement returns the reference page's statement for a dialect that begins with the verb.
 func referenceStatement(t *testing.T, dialect fence.Dialect, verb string) string {
-	return mustQuote(t, "docs/reference.md", fmt.Sprintf("-- %s\n(%s [^;]*);", dialect, verb))[0]
+	return mustQuote(t, "docs/fencing.md", fmt.Sprintf("-- %s\n(%s [^;]*);", dialect, verb))[0]
 }
 
 // deletionStatements returns the statements of the reference page's block that deletes a dialect's old rows.
 func deletionStatements(t *testing.T, dialect fence.Dialect) []string {
-	block := mustQuote(t, "docs/reference.md", fmt.Sprintf("```sql\n-- %s\n([^`]*DELETE [^`]*);\n```", dialect))[0]
+	block := mustQuote(t, "docs/fencing.md", fmt.Sprintf("```sql\n-- %s\n([^`]*DELETE [^`]*);\n```", dialect))[0]
 	return strings.Split(block, ";\n")
 }
 
 // A new SQL block in the manual needs a test in this package.
 func TestEverySQLBlockIsAccountedFor(t *testing.T) {
-	tested := map[string]int{"docs/reference.md": 7, "docs/upgrading.md": 1}
+	tested := map[string]int{"docs/fencing.md": 7, "docs/upgrading.md": 1}
 	pages, err := filepath.Glob(repositoryRoot + "/docs/*.md")
 	require.NoError(t, err)
 	for _, page := range pages {
@@ -119,7 +119,7 @@ func TestDocumentedRemedyForALockedOutHolder(t *testing.T) {
 			require.NoError(t, fences.Tx(ctx, fence.Remote(name, newerToken), doNothing))
 		}
 		valid := fence.Remote("orders/42", 1)
-		require.ErrorContains(t, fences.Tx(ctx, valid, doNothing), "docs/reference.md#valid-holders-that-receive-errstale")
+		require.ErrorContains(t, fences.Tx(ctx, valid, doNothing), "docs/fencing.md#valid-holders-that-receive-errstale")
 
 		query := referenceStatement(t, db.dialect, "SELECT")
 		var token uint64
@@ -135,8 +135,8 @@ func TestDocumentedRemedyForALockedOutHolder(t *testing.T) {
 // The reference page's statement for one lock per row is as safe as package fence.
 func TestDocumentedRowFence(t *testing.T) {
 	forEachDatabase(t, func(t *testing.T, db database) {
-		db.mustExec(t, mustQuote(t, "docs/reference.md", `(?m)^(ALTER TABLE account .*);`)...)
-		statement := mustQuote(t, "docs/reference.md", `(?m)^(UPDATE account .*);`)[0]
+		db.mustExec(t, mustQuote(t, "docs/fencing.md", `(?m)^(ALTER TABLE account .*);`)...)
+		statement := mustQuote(t, "docs/fencing.md", `(?m)^(UPDATE account .*);`)[0]
 		if db.dialect == fence.PostgreSQL {
 			for _, placeholder := range []string{"$1", "$2", "$3"} {
 				statement = strings.Replace(statement, "?", placeholder, 1)
