@@ -9,7 +9,7 @@ import (
 	"github.com/quorumlock/redlock/cmd/redlock/internal/display"
 )
 
-// report is the output of "redlock bench". docs/command.md documents its JSON fields.
+// report is the output of "redlock bench". help/bench.txt documents its JSON fields.
 type report struct {
 	Source     nodeSource      `json:"source"`
 	Comparison []comparisonRow `json:"comparison"`
