@@ -170,7 +170,8 @@ func TestBundleStopsWaitingForAnUnresponsiveShard(t *testing.T) {
 			row.prepare(f)
 			interval := f.group.Settings.NodeTimeout / 20
 			var calls atomic.Int32
-			claim.SendBundle(extensionsOf(f.holdMany(2, "G")...), func() { calls.Add(1) })
+			check := f.holdOnAllNodes(longTTL).NewCheckLocked(longTTL, true, time.Now()) // A check is never combined.
+			claim.SendBundle(append(extensionsOf(f.holdMany(1, "G")...), check), func() { calls.Add(1) })
 			f.answer("G")
 			time.Sleep(2*interval - 1)
 			require.Equal(f, "calls while it makes progress", calls.Load(), 0)
