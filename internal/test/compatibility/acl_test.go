@@ -7,7 +7,7 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-// These are the ACL rules from the manual of 3376dd3c. Operators have copied them, so do not update them when the
+// These are the ACL rules from the manual of a release. Operators have copied them, so do not update them when the
 // manual changes.
 const (
 	// allowedPrefix is the prefix of the lock names that the rules allow.

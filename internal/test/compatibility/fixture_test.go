@@ -11,7 +11,6 @@ import (
 	"time"
 
 	_ "github.com/quorumlock/redlock/internal/test/cleanenv"
-	"github.com/quorumlock/redlock/internal/test/compatibility"
 	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/internal/test/sentineltest"
 	"github.com/quorumlock/redlock/internal/test/serviceproxy"
@@ -29,8 +28,8 @@ var thisTree = version{name: "this tree", program: os.Args[0]}
 // topology is a way to deploy and address servers.
 type topology struct {
 	name string
-	// since is the first release that can use the topology, or "" for all.
-	since  compatibility.Release
+	// since is the first format that supports the topology.
+	since  format
 	deploy func(*testing.T) deployment
 }
 
@@ -43,29 +42,28 @@ type deployment struct {
 }
 
 var (
-	threeMasters    = topology{"three masters", "", masters(3, "")}
-	namespace       = topology{"namespace", "85c2d61", masters(3, "?namespace=shop:")}
-	groupsOfMasters = topology{"groups of masters", "85c2d61", masters(6, "?groups=2")}
-	clusterVoters   = topology{"cluster voters", "85c2d61", cluster("")}
-	sentinel        = topology{"Sentinel", "3376dd3c", behindSentinel}
+	threeMasters    = topology{"three masters", format1, masters(3, "")}
+	namespace       = topology{"namespace", format2, masters(3, "?namespace=shop:")}
+	groupsOfMasters = topology{"groups of masters", format2, masters(6, "?groups=2")}
+	clusterVoters   = topology{"cluster voters", format2, cluster("")}
+	sentinel        = topology{"Sentinel", format3, behindSentinel}
 
 	allTopologies = []topology{
-		{"one master", "", masters(1, "")},
+		{"one master", format1, masters(1, "")},
 		threeMasters,
 		namespace,
 		groupsOfMasters,
 		clusterVoters,
 		sentinel,
-		{"cluster groups in a namespace", "85c2d61", cluster("&groups=2&namespace=shop:")},
-		{"witness guard", "85c2d61", serviceWithoutInfo},
+		{"cluster groups in a namespace", format2, cluster("&groups=2&namespace=shop:")},
+		{"witness guard", format2, serviceWithoutInfo},
 	}
 )
 
 // persistentTopologies keep their data when they restart.
 var persistentTopologies = []topology{
-	// Earlier releases compute the floor of a single node from its clock alone.
-	{"one master", "85c2d61", masters(1, "", redlocktest.Persist(redlocktest.Always))},
-	{"three masters", "", masters(3, "", redlocktest.Persist(redlocktest.Always))},
+	{"one master", format1, masters(1, "", redlocktest.Persist(redlocktest.Always))},
+	{"three masters", format1, masters(3, "", redlocktest.Persist(redlocktest.Always))},
 }
 
 func masters(count int, query string, options ...redlocktest.Option) func(*testing.T) deployment {
@@ -120,7 +118,8 @@ func serviceWithoutInfo(t *testing.T) deployment {
 // fixture is a release, and new servers of a topology that the release can use.
 type fixture struct {
 	deployment
-	release compatibility.Release
+	// format is the format that the release writes.
+	format format
 	// old is the client program of the release.
 	old version
 }

@@ -26,3 +26,18 @@ func testReleaseRespectsKeptFloor(t *testing.T, f fixture) {
 	}
 	assertTokenIncreases(t, floor, f.old.start(t, settings).mustLock(exclusive, "name").Token)
 }
+
+// Formats 1 to 3 have the floor only in the epoch. All nodes restart before this tree first connects, so it must save
+// the floor when it starts their quarantines.
+func testStoredFloor(t *testing.T, f fixture) {
+	settings := Settings{URLs: f.urls}
+	old := f.old.start(t, settings)
+	mustCall[Nothing](old, "Bootstrap", Nothing{})
+	old.kill()
+	floor := f.raiseTokenFloors(t)
+
+	for _, server := range f.servers {
+		require.NoError(t, server.Restart())
+	}
+	assertTokenIncreases(t, floor, thisTree.start(t, settings).mustLock(exclusive, "name").Token)
+}

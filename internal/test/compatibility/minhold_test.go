@@ -1,7 +1,6 @@
 package compatibility_test
 
-// A lock that is released before its MinHold has passed leaves a placeholder value. Since 4208a7e5, a long-lived
-// placeholder has a list of its own. 28a1098c lists it as a long lock, and earlier releases do not list it.
+// A lock that is released before its MinHold has passed leaves a placeholder value. Long-lived placeholders are listed.
 
 import (
 	"testing"
@@ -19,7 +18,7 @@ const dailyJob = "daily"
 func testRollingRestartDuringMinHold(t *testing.T, f fixture) {
 	old := f.startOldHolder(t, exclusive)
 	current := thisTree.start(t, Settings{URLs: f.urls})
-	f.leaveOneDayMinHold(t, current, keyspace.Placeholders)
+	f.leaveOneDayMinHold(t, current)
 	for _, server := range f.servers {
 		restartEmptyAndWaitForVote(t, server)
 	}
@@ -31,7 +30,7 @@ func testRollingRestartDuringMinHold(t *testing.T, f fixture) {
 func testReleaseIsNotBlockedByMinHold(t *testing.T, f fixture) {
 	old := f.startOldHolder(t, exclusive)
 	current := thisTree.start(t, Settings{URLs: f.urls})
-	f.leaveOneDayMinHold(t, current, keyspace.Placeholders)
+	f.leaveOneDayMinHold(t, current)
 	current.kill()
 	f.servers[0].Kill()
 	require.NoError(t, f.servers[1].RestartEmpty())
@@ -40,11 +39,7 @@ func testReleaseIsNotBlockedByMinHold(t *testing.T, f fixture) {
 
 func testStoredMinHold(t *testing.T, f fixture) {
 	old := f.startOldHolder(t, exclusive)
-	list := keyspace.LongLocks
-	if f.release.Includes("4208a7e5") {
-		list = keyspace.Placeholders
-	}
-	f.leaveOneDayMinHold(t, old, list)
+	f.leaveOneDayMinHold(t, old)
 	old.kill()
 	current := thisTree.start(t, Settings{URLs: f.urls})
 	for _, server := range f.servers[:2] {
@@ -54,8 +49,8 @@ func testStoredMinHold(t *testing.T, f fixture) {
 }
 
 // leaveOneDayMinHold makes a client lock dailyJob with a MinHold of one day and unlock it. It waits until every node
-// has the key of the list on which that client puts the placeholder.
-func (f fixture) leaveOneDayMinHold(t *testing.T, client *process, list string) {
+// lists the placeholder.
+func (f fixture) leaveOneDayMinHold(t *testing.T, client *process) {
 	t.Helper()
 	grant := client.mustLock(minHold(24*time.Hour), dailyJob)
 	for _, server := range f.servers {
@@ -65,7 +60,7 @@ func (f fixture) leaveOneDayMinHold(t *testing.T, client *process, list string) 
 	}
 	client.mustUnlock(dailyJob)
 	for _, server := range f.servers {
-		require.Eventually(t, hangTimeout, "the node lists the placeholder", func() bool { return findKey(t, server, list) != "" })
+		require.Eventually(t, hangTimeout, "the node lists the placeholder", func() bool { return findKey(t, server, keyspace.Placeholders) != "" })
 	}
 }
 

@@ -7,16 +7,14 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
-// 4208a7e5 announces a missed deadline with a notice that starts a long period of demotion, whereas a notice of this
-// tree demotes waiters once. Each version must obey its own notices, and ignore those of the other.
+// A call that misses its deadline sends a notice that demotes other waiters. Each version must obey the notices of both.
 func testNoticesOfMissedDeadlines(t *testing.T, f fixture) {
 	mustCall[Nothing](f.old.start(t, Settings{URLs: f.urls}), "Bootstrap", Nothing{})
 	for _, sender := range []version{f.old, thisTree} {
 		for _, receiver := range []version{f.old, thisTree} {
 			title := sender.name + " notifies " + receiver.name
 			t.Run(title, func(t *testing.T) {
-				hasSameRule := sender == receiver || f.release != "4208a7e5"
-				require.Equal(t, "the waiter is demoted", f.missDemotesWaiter(t, title, sender, receiver), hasSameRule)
+				require.Equal(t, "the waiter is demoted", f.missDemotesWaiter(t, title, sender, receiver), true)
 			})
 		}
 	}

@@ -1,5 +1,6 @@
-// Package compatibility tests this tree against a real client of each released commit, which it builds from the git
-// history. Old and current clients share real servers and use default options:
+// Package compatibility tests this tree against real clients of released commits, which it builds from the git
+// history. Clients of the previous release must be able to share nodes with this tree, and this tree must read each of
+// the three formats in which releases have stored data. The tests use real servers and default options:
 //
 //	REDLOCK_TEST_LONG=1 go test ./internal/test/compatibility
 //
@@ -20,21 +21,8 @@ import (
 // Release is the hash of a released commit, on which applications may depend.
 type Release string
 
-// Releases returns all releases, the oldest first.
-func Releases() []Release {
-	return []Release{"4403c7a", "965958b", "cf9e098", "85c2d61", "3376dd3c", "348839bf", "28a1098c", "4208a7e5", "b57d51e3"}
-}
-
-// Previous returns the latest release.
-func Previous() Release {
-	all := Releases()
-	return all[len(all)-1]
-}
-
-// Includes reports whether r is the other release or a later one. Every release includes "".
-func (r Release) Includes(other Release) bool {
-	return slices.Index(Releases(), r) >= slices.Index(Releases(), other)
-}
+// Previous is the latest release. It is the only one whose clients may run alongside this tree.
+const Previous Release = "b57d51e3"
 
 // BuildTest copies test files from the current directory into the release's source tree, and compiles them there as a
 // separate package with the release's dependencies. It returns the path of the test binary.

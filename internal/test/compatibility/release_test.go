@@ -2,6 +2,7 @@ package compatibility_test
 
 import (
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -11,74 +12,99 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// check is a test that is run on new servers for each of its releases and topologies.
+// format numbers the layouts of the data on a node. Each one adds to the one before.
+type format int
+
+const (
+	// format1 has locks, readers, permits, token counters and the epoch.
+	format1 format = iota + 1
+	// format2 adds long locks, namespaces, groups, clusters and the witness.
+	format2
+	// format3 adds tombstones, the follow record and roll calls.
+	format3
+)
+
+// check is a test that is run on new servers for each of its topologies. In its title, "it" is the release.
 type check struct {
 	title string
-	// since is the first release that the check applies to, or "" for all.
-	since      compatibility.Release
+	// since is the first format that the check applies to, or 0 for all.
+	since      format
 	topologies []topology
 	run        func(*testing.T, fixture)
 }
 
-var checks = []check{
-	{"shares nodes with this tree", "", allTopologies, testSharing},
-	{"uses nodes that this tree has bootstrapped", "", allTopologies, testRollback},
-	{"this tree reads its stored data", "", allTopologies, testStoredData},
-	{"this tree force-unlocks its locks", "", []topology{threeMasters, namespace}, testForceUnlockOfStoredLocks},
-	{"this tree copies its long locks", "85c2d61", []topology{threeMasters, namespace, groupsOfMasters}, testStoredLongLock},
-	{"all nodes restart during a MinHold of this tree", "", []topology{threeMasters, namespace}, testRollingRestartDuringMinHold},
-	{"is not blocked by a MinHold of this tree", "", []topology{threeMasters}, testReleaseIsNotBlockedByMinHold},
-	{"this tree copies its MinHold", "28a1098c", []topology{threeMasters}, testStoredMinHold},
-	{"notices of missed deadlines are not misread", "4208a7e5", []topology{threeMasters}, testNoticesOfMissedDeadlines},
-	{"respects a token floor that this tree has kept", "", persistentTopologies, testReleaseRespectsKeptFloor},
-	{"this tree respects its tombstones", "3376dd3c", []topology{threeMasters, namespace}, testStoredTombstones},
-	{"this tree expects the replicas that it has counted", "3376dd3c", []topology{sentinel}, testStoredReplicaCount},
-	{"this tree finds a replication gap in its follow record", "3376dd3c", []topology{sentinel}, testStoredFollowRecord},
-	{"this tree uses its roll call", "3376dd3c", []topology{clusterVoters}, testStoredRollCall},
-	{"its ACL rules work for both versions", "3376dd3c", topologiesWithACL, testSharing},
+// storedDataChecks need the release only to write the data.
+var storedDataChecks = []check{
+	{"this tree reads its stored data", format1, allTopologies, testStoredData},
+	{"this tree force-unlocks its locks", format1, []topology{threeMasters, namespace}, testForceUnlockOfStoredLocks},
+	{"this tree keeps its token floor", format1, persistentTopologies, testStoredFloor},
+	{"this tree copies its long locks", format2, []topology{threeMasters, namespace, groupsOfMasters}, testStoredLongLock},
+	{"this tree respects its tombstones", format3, []topology{threeMasters, namespace}, testStoredTombstones},
+	{"this tree expects the replicas that it has counted", format3, []topology{sentinel}, testStoredReplicaCount},
+	{"this tree finds a replication gap in its follow record", format3, []topology{sentinel}, testStoredFollowRecord},
+	{"this tree uses its roll call", format3, []topology{clusterVoters}, testStoredRollCall},
 }
 
-// TestReleases builds a client of each release and runs all checks that apply to it. In the title of a check, "it" is
-// the release.
-func TestReleases(t *testing.T) {
+// previousReleaseChecks cover a rollout and a rollback, in which both versions use the nodes.
+var previousReleaseChecks = []check{
+	{title: "shares nodes with this tree", topologies: allTopologies, run: testSharing},
+	{title: "its ACL rules work for both versions", topologies: topologiesWithACL, run: testSharing},
+	{title: "uses nodes that this tree has bootstrapped", topologies: allTopologies, run: testRollback},
+	{title: "all nodes restart during a MinHold of this tree", topologies: []topology{threeMasters, namespace}, run: testRollingRestartDuringMinHold},
+	{title: "is not blocked by a MinHold of this tree", topologies: []topology{threeMasters}, run: testReleaseIsNotBlockedByMinHold},
+	{title: "this tree copies its MinHold", topologies: []topology{threeMasters}, run: testStoredMinHold},
+	{title: "both obey notices of missed deadlines", topologies: []topology{threeMasters}, run: testNoticesOfMissedDeadlines},
+	{title: "respects a token floor that this tree has kept", topologies: persistentTopologies, run: testReleaseRespectsKeptFloor},
+}
+
+func TestPreviousRelease(t *testing.T) {
+	runChecks(t, compatibility.Previous, format3, slices.Concat(previousReleaseChecks, storedDataChecks))
+}
+
+func TestFormat1(t *testing.T) { runChecks(t, "4403c7a", format1, storedDataChecks) }
+
+func TestFormat2(t *testing.T) { runChecks(t, "85c2d61", format2, storedDataChecks) }
+
+func TestFormat3(t *testing.T) { runChecks(t, "3376dd3c", format3, storedDataChecks) }
+
+// runChecks builds a client of the release, and runs the checks that apply to the format that it writes.
+func runChecks(t *testing.T, release compatibility.Release, written format, checks []check) {
 	if os.Getenv("REDLOCK_TEST_LONG") == "" {
-		t.Skip("this test builds every release: set REDLOCK_TEST_LONG=1")
+		t.Skip("this test builds a release: set REDLOCK_TEST_LONG=1")
 	}
 	redlocktest.RequireServer(t)
-	var clientFiles []string
-	for _, release := range compatibility.Releases() {
-		clientFiles = append(clientFiles, "client_"+string(release)+"_test.go")
-		t.Run(string(release), func(t *testing.T) {
-			old := version{name: string(release), program: release.BuildTest(t, clientFiles...)}
-			for _, c := range checks {
-				if release.Includes(c.since) {
-					t.Run(c.title, func(t *testing.T) { c.runOnEachTopology(t, release, old) })
-				}
-			}
-		})
+	clientFiles := []string{"client_format1_test.go"}
+	if written >= format2 {
+		clientFiles = append(clientFiles, "client_format2_test.go")
+	}
+	old := version{name: string(release), program: release.BuildTest(t, clientFiles...)}
+	for _, c := range checks {
+		if written >= c.since {
+			t.Run(c.title, func(t *testing.T) { c.runOnEachTopology(t, written, old) })
+		}
 	}
 }
 
-// runOnEachTopology runs the check on every topology that the release supports. The subtests mostly wait, so they run
+// runOnEachTopology runs the check on every topology that the format supports. The subtests mostly wait, so they run
 // concurrently regardless of -parallel.
-func (c check) runOnEachTopology(t *testing.T, release compatibility.Release, old version) {
+func (c check) runOnEachTopology(t *testing.T, written format, old version) {
 	var running sync.WaitGroup
 	for _, topo := range c.topologies {
-		if !release.Includes(topo.since) {
+		if written < topo.since {
 			continue
 		}
 		running.Go(func() {
-			t.Run(topo.name, func(t *testing.T) { c.run(t, fixture{deployment: topo.deploy(t), release: release, old: old}) })
+			t.Run(topo.name, func(t *testing.T) { c.run(t, fixture{deployment: topo.deploy(t), format: written, old: old}) })
 		})
 	}
 	running.Wait()
 }
 
-// A new release must be added both to Releases and to .ci/api. Otherwise it would miss the API check or these tests.
+// A new release must be entered both in Previous and in .ci/api. Otherwise it would miss the API check or these tests.
 func TestAPICheckUsesThePreviousRelease(t *testing.T) {
 	script, err := os.ReadFile("../../../.ci/api")
 	require.NoError(t, err)
-	assignment := "baseline=" + string(compatibility.Previous())
+	assignment := "baseline=" + string(compatibility.Previous)
 	if !strings.Contains(string(script), assignment) {
 		t.Errorf(".ci/api lacks %s", assignment)
 	}

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/groups"
-	"github.com/quorumlock/redlock/internal/test/compatibility"
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
@@ -24,29 +23,27 @@ const (
 // scenario is an interaction of two clients on one lock name. It runs twice, with the release in either role.
 type scenario struct {
 	title string
-	// since is the first release that supports the scenario, or "" for all.
-	since compatibility.Release
 	run   func(first, second *process, name string)
 }
 
 var scenarios = []scenario{
-	{"exclusive locks", "", handOffBothWays(exclusive)},
-	{"fair locks", "", handOffBothWays(lockKind{method: "Fair"})},
-	{"a lease and a reentrant lock", "", takeTurns(lease(10*time.Second), lockKind{method: "Reentrant"})},
-	{"a reader and a writer", "", takeTurns(shared, exclusive)},
-	{"a downgraded lock and a writer", "", takeTurns(lockKind{method: "Downgraded"}, exclusive)},
-	{"the only permit", "", takeTurns(permitOf(1), permitOf(1))},
-	{"a multi-lock and one of its names", "", takeTurns(multiLock, exclusive)},
-	{"multi-locks", "", takeTurns(multiLock, multiLock)},
-	{"two readers", "", holdTogether(shared, shared, exclusive)},
-	{"two permits", "", holdTogether(permitOf(2), permitOf(2), permitOf(2))},
-	{"a detached lock", "", detachAndResume},
-	{"a custom TTL", "965958b", takeTurns(customTTL(9*time.Second), exclusive)},
-	{"several permits and one permit", "965958b", takeTurns(multiPermitOf(3), permitOf(3))},
-	{"leaders", "965958b", handOffBothWays(leadership)},
-	{"a MinHold", "cf9e098", waitOutMinHold},
-	{"long locks", "85c2d61", takeTurns(lease(time.Hour), customTTL(time.Minute))},
-	{"more than 100 permits", "85c2d61", holdTogether(multiPermitOf(101), permitOf(101), permitOf(101))},
+	{"exclusive locks", handOffBothWays(exclusive)},
+	{"fair locks", handOffBothWays(lockKind{method: "Fair"})},
+	{"a lease and a reentrant lock", takeTurns(lease(10*time.Second), lockKind{method: "Reentrant"})},
+	{"a reader and a writer", takeTurns(shared, exclusive)},
+	{"a downgraded lock and a writer", takeTurns(lockKind{method: "Downgraded"}, exclusive)},
+	{"the only permit", takeTurns(permitOf(1), permitOf(1))},
+	{"a multi-lock and one of its names", takeTurns(multiLock, exclusive)},
+	{"multi-locks", takeTurns(multiLock, multiLock)},
+	{"two readers", holdTogether(shared, shared, exclusive)},
+	{"two permits", holdTogether(permitOf(2), permitOf(2), permitOf(2))},
+	{"a detached lock", detachAndResume},
+	{"a custom TTL", takeTurns(customTTL(9*time.Second), exclusive)},
+	{"several permits and one permit", takeTurns(multiPermitOf(3), permitOf(3))},
+	{"leaders", handOffBothWays(leadership)},
+	{"a MinHold", waitOutMinHold},
+	{"long locks", takeTurns(lease(time.Hour), customTTL(time.Minute))},
+	{"more than 100 permits", holdTogether(multiPermitOf(101), permitOf(101), permitOf(101))},
 }
 
 // An application is upgraded one process at a time, so old and current clients share their nodes for a while. Every
@@ -55,9 +52,6 @@ func testSharing(t *testing.T, f fixture) {
 	settings := Settings{URLs: f.urls}
 	mustCall[Nothing](f.old.start(t, settings), "Bootstrap", Nothing{})
 	for _, s := range scenarios {
-		if !f.release.Includes(s.since) {
-			continue
-		}
 		for _, roles := range [][2]version{{f.old, thisTree}, {thisTree, f.old}} {
 			title := s.title + ", " + roles[0].name + " first"
 			t.Run(title, func(t *testing.T) {

@@ -25,8 +25,8 @@ const storedMaxTTL = 20 * time.Second
 // storedLock is a lock that a released client holds when this tree first opens the nodes.
 type storedLock struct {
 	name string
-	// since is the first release that has the kind, or "" for all.
-	since compatibility.Release
+	// since is the first format that has the kind, or 0 for all.
+	since format
 	kind  lockKind
 	// excludes is a kind that the lock excludes.
 	excludes lockKind
@@ -41,10 +41,10 @@ var storedLocks = []storedLock{
 	{name: "set", kind: multiLock, excludes: exclusive},
 	{name: "detached", kind: lease(storedMaxTTL), excludes: exclusive, detached: true},
 	{name: "detached-reader", kind: shared, excludes: exclusive, detached: true},
-	{name: "office", since: "965958b", kind: leadership, excludes: exclusive},
-	{name: "permits", since: "965958b", kind: multiPermitOf(3), excludes: permitOf(3)},
-	{name: "long", since: "85c2d61", kind: customTTL(time.Minute), excludes: exclusive},
-	{name: "detached-long", since: "85c2d61", kind: lease(time.Hour), excludes: exclusive, detached: true},
+	{name: "office", since: format2, kind: leadership, excludes: exclusive},
+	{name: "permits", since: format2, kind: multiPermitOf(3), excludes: permitOf(3)},
+	{name: "long", since: format2, kind: customTTL(time.Minute), excludes: exclusive},
+	{name: "detached-long", since: format2, kind: lease(time.Hour), excludes: exclusive, detached: true},
 }
 
 // This tree opens, with default options, nodes that only the release has written to. It must respect the stored locks,
@@ -53,11 +53,11 @@ func testStoredData(t *testing.T, f fixture) {
 	settings := Settings{URLs: f.urls, MaxTTL: storedMaxTTL}
 	mustCall[Nothing](f.old.start(t, settings), "Bootstrap", Nothing{})
 	floor := f.raiseTokenFloors(t)
-	if f.release.Includes("cf9e098") {
-		settings.MaxTTL = 0 // Earlier releases must repeat the option. In later ones it would forbid long locks.
+	if f.format >= format2 {
+		settings.MaxTTL = 0 // The release of format 1 must repeat the option. In later ones it would forbid long locks.
 	}
 	old := f.old.start(t, settings)
-	grants := mustAcquireStoredLocks(old, f.release)
+	grants := mustAcquireStoredLocks(old, f.format)
 	epochs := f.epochs(t)
 
 	observer := mustOpenThisTree(t, f.urls)
@@ -73,8 +73,13 @@ func testStoredData(t *testing.T, f fixture) {
 	assertTokenIncreases(t, floor, current.mustLock(exclusive, "unused").Token)
 	for stored, grant := range grants {
 		assertTokenIncreases(t, floor, grant.Token)
-		if !stored.detached {
+		switch {
+		case stored.detached:
+		case f.old.name == string(compatibility.Previous):
 			mustTransferLock(contender{old, stored.kind}, contender{current, stored.excludes}, stored.name, grant)
+		default: // Other releases need not hand a lock off to this tree.
+			old.mustUnlock(stored.name)
+			assertTokenIncreases(t, grant.Token, current.mustLock(stored.excludes, stored.name).Token)
 		}
 	}
 
@@ -89,11 +94,11 @@ func testStoredData(t *testing.T, f fixture) {
 	}
 }
 
-// mustAcquireStoredLocks makes the old client acquire all storedLocks that its release supports.
-func mustAcquireStoredLocks(old *process, release compatibility.Release) map[storedLock]Grant {
+// mustAcquireStoredLocks makes the old client acquire all storedLocks that its format supports.
+func mustAcquireStoredLocks(old *process, written format) map[storedLock]Grant {
 	grants := map[storedLock]Grant{}
 	for _, stored := range storedLocks {
-		if !release.Includes(stored.since) {
+		if written < stored.since {
 			continue
 		}
 		grants[stored] = old.mustLock(stored.kind, stored.name)

@@ -34,7 +34,7 @@ func TestPreviousAndCurrentReleaseShareLocks(t *testing.T) {
 		t.Skip("this test takes minutes: set REDLOCK_TEST_LONG=1")
 	}
 	redlocktest.RequireServer(t)
-	programs := map[release]string{previous: compatibility.Previous().BuildTest(t, "contender_test.go"), current: os.Args[0]}
+	programs := map[release]string{previous: compatibility.Previous.BuildTest(t, "contender_test.go"), current: os.Args[0]}
 	for _, event := range maintenance.Events() {
 		t.Run(event.Name, func(t *testing.T) {
 			t.Parallel()

@@ -2,12 +2,41 @@ package compatibility_test
 
 import (
 	"context"
+	"errors"
 	"time"
 
+	"github.com/quorumlock/redlock/groups"
 	"github.com/quorumlock/redlock/leader"
 	"github.com/quorumlock/redlock/multilock"
 	"github.com/quorumlock/redlock/redlock"
 )
+
+// This file has the methods of the client program that the release of format 1 cannot compile.
+
+// OpenGroups is Open for addresses with the option ?groups=.
+func (c *Client) OpenGroups(s Settings, _ *Nothing) (err error) {
+	c.lockers, err = groups.Open(s.URLs, c.options(s)...)
+	return err
+}
+
+func (c *Client) MinHold(r Request, g *Grant) error { return c.lock(r, g, redlock.MinHold(r.Duration)) }
+
+// LockWithDeadline waits for an exclusive lock with a context that expires after r.Duration, so that a missed deadline
+// can demote the call. A timeout sets g.Refused.
+func (c *Client) LockWithDeadline(r Request, g *Grant) error {
+	return c.acquireAndStore(r, g, func(ctx context.Context) (handle, Grant, error) {
+		ctx, cancel := context.WithTimeout(ctx, r.Duration)
+		defer cancel()
+		lock, err := c.lockers.For(r.Name).Lock(ctx, r.Name)
+		if errors.Is(err, context.DeadlineExceeded) {
+			return nil, Grant{Refused: true}, nil
+		}
+		if err != nil {
+			return nil, Grant{}, err
+		}
+		return lock, grantOf(lock), nil
+	})
+}
 
 // CustomTTL acquires an automatically renewed lock whose TTL differs from the Locker's.
 func (c *Client) CustomTTL(r Request, g *Grant) error { return c.lock(r, g, redlock.TTL(r.Duration)) }

@@ -18,9 +18,9 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// The client_COMMIT_test.go files make up the client program, which tests control with net/rpc over standard input and
-// output. Each release compiles its own file and the files of earlier releases. A file may therefore use only the
-// packages and API of the release in its name, and nothing from later files.
+// The client_*_test.go files make up the client program, which tests control with net/rpc over standard input and
+// output. The program is compiled inside old releases, so each file may use only the packages and API of the release
+// that wrote the format in its name.
 
 const (
 	// clientEnv makes the test binary a client.
@@ -98,7 +98,7 @@ type handle interface {
 	Unlock(ctx context.Context) error
 }
 
-// multiLockHandle adapts a multi-lock to handle. The first release can extend only single locks.
+// multiLockHandle adapts a multi-lock to handle. The release of format 1 can extend only single locks.
 type multiLockHandle struct{ *multilock.Lock }
 
 func (s multiLockHandle) Extend(ctx context.Context) error {
