@@ -109,8 +109,6 @@ type Admit struct {
 	ExpectEpoch bool
 	// GivesHeadStart lets the time from now on count towards the quarantine of a node that gets no epoch record.
 	GivesHeadStart bool
-	// WatchRecord is the latest [EpochStatus.WatchRecord] of the node. Only the node can interpret it.
-	WatchRecord string
 	// MinQuarantine is the shortest length of the quarantine.
 	MinQuarantine time.Duration
 	// LongestTTL is the longest TTL that any unlisted lock in the fleet may have, or 0 if the client does not know.
@@ -125,7 +123,6 @@ func (a Admit) Request() Request {
 		Op:         OpAdmit,
 		Other:      formatFlag(a.ExpectEpoch),
 		Suffix:     formatFlag(a.GivesHeadStart),
-		Next:       a.WatchRecord,
 		Quarantine: a.MinQuarantine,
 		TTL:        a.LongestTTL,
 		Value:      formatUnlessZero(a.ClientUnixMillis),
@@ -136,7 +133,6 @@ func AdmitOf(req *Request) Admit {
 	return Admit{
 		ExpectEpoch:      req.Other != "",
 		GivesHeadStart:   req.Suffix != "",
-		WatchRecord:      req.Next,
 		MinQuarantine:    req.Quarantine,
 		LongestTTL:       req.TTL,
 		ClientUnixMillis: parseUnsigned(req.Value),

@@ -169,23 +169,19 @@ func TestWhenEmptyServerCountsAsDataLoss(t *testing.T) {
 	})
 }
 
-// Each periodic check of an empty server sends back the record that the server last returned, which shows how long the
-// server has been observed. An error does not discard the record.
+// Each periodic check of an empty server asks for a head start, even after an error.
 func TestTimeWatchedCountsTowardsTheFirstQuarantine(t *testing.T) {
 	t.Parallel()
 	runWithFakes(t, "guard watching", func(f *fakeFixture) {
-		watched := []any{int64(0), int64(0), int64(0), int64(0), "record"}
-		f.master.stubReplies("admit", noEpoch, watched, errOutOfMemory, watched)
+		f.master.stubReplies("admit", noEpoch, noEpoch, errOutOfMemory, noEpoch)
 		f.master.stubReplies("watch", noEpoch)
 		f.connectAndClearEvents()
 		f.run("sleep 3500ms")
-		var records []string
-		for _, event := range f.takeEvents("admit") {
-			admit := protocol.AdmitOf(&event.req)
-			require.Equal(f.t, "GivesHeadStart", admit.GivesHeadStart, true)
-			records = append(records, admit.WatchRecord)
+		admits := f.takeEvents("admit")
+		require.Equal(f.t, "requests", len(admits), 3)
+		for _, event := range admits {
+			require.Equal(f.t, "GivesHeadStart", protocol.AdmitOf(&event.req).GivesHeadStart, true)
 		}
-		require.Equal(f.t, "the records", fmt.Sprintf("%q", records), `["" "record" "record"]`)
 		f.run("told -> none")
 	})
 }

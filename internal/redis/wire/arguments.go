@@ -190,7 +190,6 @@ func admitArguments(c *argumentCodec, req *protocol.Request) {
 	c.evictionStateArgument()
 	c.preparedTTL(&admit.LongestTTL)
 	c.boolArgument(&admit.GivesHeadStart)
-	c.stringArgument(&admit.WatchRecord)
 	if c.decoding {
 		*req = admit.Request()
 	}
