@@ -182,18 +182,14 @@ func TestClusterRollCallScript(tt *testing.T) {
 	t.assertTrue(end.Sub(ahead.Add(briefTTL)).Abs() <= time.Millisecond,
 		"the quarantine ends at %v, want %v after %v", end, briefTTL, ahead)
 
-	// An older client restores the lag, and RollCallLook removes it again.
+	// A client that may not read the owner record restores the lag, and RollCallLook removes it again.
 	epochKey := keyspace.SlotTag(voterSlots[0]) + keyspace.Epoch
 	length := func(d time.Duration) string { return fmt.Sprintf("|%d|", d.Milliseconds()) }
 	text := t.mustGet(master.Node, epochKey)
 	t.runCommand(master.Node, "SET", epochKey, strings.Replace(text, length(shortened.Quarantine), length(briefTTL+lag), 1))
 	t.sendRollCall(master, wire.RollCall{Step: wire.RollCallLook}, lag, briefTTL)
 	t.assertTrue(t.epochOn(master, 0).Quarantine < lag, "the lag was not removed")
-
-	// An older client renews a lock only if the whole lag seems to be over.
 	t.waitForVoter(master, 0)
-	admitted := t.epochOn(master, 0).Admitted
-	t.assertTrue(time.Since(admitted) > lag, "the voter was admitted at %v", admitted)
 }
 
 // A promoted master has received data by replication, as has a master that imported hash slots on Redis 8.4. A new

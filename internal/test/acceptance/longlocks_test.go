@@ -238,14 +238,6 @@ func TestLongLocksSurviveRestarts(t *testing.T) {
 		t.requireHeld(locker, "lock:a")
 		t.mustUnlock(t.mustLock(locker.Resume(t.ctx(), "lock:a", value)))
 	})
-	runOnThreeNodes(t, "an older client has extended the quarantine to the TTL of the long lock", lowMaxTTL, func(t *fixture) {
-		t.detachLeaseOnNodes0And1("lock:a")
-		epoch := t.epoch(1)
-		t.runCommand(t.Node(1), "SET", keyspace.Epoch,
-			fmt.Sprintf("%s|%d|3|%d|3600000|", epoch.Identity, lowMaxTTL.Milliseconds(), time.Now().UnixMilli()))
-		t.threeNodeLocker(time.Second)
-		t.assertReturnsWithin(2*lowMaxTTL, t.waitForThreeNodesToVote)
-	})
 	runOnThreeNodes(t, "a node restarts while another is unreachable", lowMaxTTL, func(t *fixture) {
 		noted := t.threeNodeLocker(time.Second)
 		lock := t.mustTryAcquire(noted, "lock:other", redlock.Lease(time.Hour))

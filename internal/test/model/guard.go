@@ -259,14 +259,6 @@ func (s *Server) catchUp(rules *protocol.Rules, req protocol.CatchUp) any {
 	}
 	left := ep.admitted + ep.quarantine - s.nowMillis()
 	onlyLagIsLeft := 0 < left && left <= toMillis(rules.Lag)
-	waitForLongLocks := toMillis(req.LongLockTTL) + toMillis(rules.Lag)
-	if !onlyLagIsLeft && req.LongLockStep != protocol.WaitOutLongLocks && req.LongLockTTL != 0 {
-		needed := max(s.longestTTL(ep.maxTTL), toMillis(req.MinQuarantine)) + toMillis(rules.Lag)
-		isFromShorterNote := needed+toMillis(time.Minute) < ep.quarantine && ep.quarantine < waitForLongLocks
-		if ep.quarantine == waitForLongLocks || isFromShorterNote {
-			ep.quarantine = needed
-		}
-	}
 	if req.MaxTTL != 0 {
 		if loweredBy := ep.maxTTL - toMillis(req.MaxTTL); loweredBy > 0 {
 			s.recordTTLInUse(ep.maxTTL)
@@ -279,7 +271,7 @@ func (s *Server) catchUp(rules *protocol.Rules, req protocol.CatchUp) any {
 	}
 	wait := ep.quarantine
 	if req.LongLockStep == protocol.WaitOutLongLocks {
-		wait = max(wait, waitForLongLocks)
+		wait = max(wait, toMillis(req.LongLockTTL)+toMillis(rules.Lag))
 	}
 	switch {
 	case min(s.nowMicros(), surveyed) < s.microsAfterAdmission(wait+toMillis(req.Grace)):

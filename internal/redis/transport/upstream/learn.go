@@ -74,12 +74,12 @@ func (s *Server) learnFromCheckLocked(reply *protocol.Reply, result wire.Result)
 		s.guard.noticeNewEpochLocked(protocol.EpochStatusOf(reply).Floor)
 		return
 	}
-	// A catch-up corrects the length of a quarantine that comes from an outdated MaxTTL, or from long locks (R19).
+	// A catch-up corrects the length of a quarantine that comes from an outdated MaxTTL.
 	quarantineRuns := reply.Err == nil
-	lengthMayBeWrong := quarantineRuns && (reply.MaxTTL != s.MaxTTL() || s.epochs.HasLongLocks())
-	// A catch-up also copies placeholders during the quarantine (R11).
-	needsPlaceholders := quarantineRuns && s.epochs.HasPlaceholders()
-	if s.options.OnNeedsCatchUp != nil && (reply.Behind || lengthMayBeWrong || needsPlaceholders) {
+	lengthMayBeWrong := quarantineRuns && reply.MaxTTL != s.MaxTTL()
+	// During the quarantine, a catch-up also reads the tombstones of long locks (R19) and copies placeholders (R11).
+	hasLists := quarantineRuns && (s.epochs.HasLongLocks() || s.epochs.HasPlaceholders())
+	if s.options.OnNeedsCatchUp != nil && (reply.Behind || lengthMayBeWrong || hasLists) {
 		s.transport.AfterUnlockLocked(s.options.OnNeedsCatchUp)
 	}
 	if s.options.OnMajorityMissing != nil && s.epochs.MajorityIsMissing(s.options.N) {

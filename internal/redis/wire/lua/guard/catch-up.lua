@@ -45,22 +45,10 @@ local lag = proven_lag(epoch, full_lag)
 if lag < full_lag then
   shorten_quarantine(epoch, math.max(longest_unlisted_ttl(epoch.max_ttl), tonumber(ARGV[6])), full_lag, lag)
 end
--- The next two rules cut a quarantine that is longer than the other nodes explain. But after a lowering, those
+-- The next rule cuts a quarantine that is longer than the other nodes explain. But after a lowering, those
 -- report the old MaxTTL only until it has passed, which may be during the lag. So nothing is cut in that time.
 local left = epoch.admitted + epoch.quarantine - read_clock_ms()
 local only_lag_is_left = 0 < left and left <= full_lag
-local wait_for_long_locks = ARGV[10] + lag
-if not only_lag_is_left and step ~= 'wait' and ARGV[10] ~= '0' then
-  -- An older client copies no long locks, and makes the quarantine as long as a note. A longer note may have
-  -- come since. An excess of up to a minute may instead be a failover lag that only another client knows.
-  local needed = math.max(longest_unlisted_ttl(epoch.max_ttl), tonumber(ARGV[6])) + lag
-  local longest_unknown_lag = 60000
-  local is_from_shorter_note = needed + longest_unknown_lag < epoch.quarantine and epoch.quarantine < wait_for_long_locks
-  if epoch.quarantine == wait_for_long_locks or is_from_shorter_note then
-    epoch.quarantine = needed
-    store_epoch()
-  end
-end
 if ARGV[5] ~= '0' then
   local lowered_by = epoch.max_ttl - ARGV[5]
   if lowered_by > 0 then
@@ -77,7 +65,7 @@ if ARGV[5] ~= '0' then
   store_epoch()
 end
 -- The wait for long locks is not stored, so that it ends as soon as some client can copy them.
-local wait = step == 'wait' and math.max(epoch.quarantine, wait_for_long_locks) or epoch.quarantine
+local wait = step == 'wait' and math.max(epoch.quarantine, ARGV[10] + lag) or epoch.quarantine
 local time = redis.call('TIME')
 local now = time[1] * 1000000 + time[2]
 if math.min(now, tonumber(ARGV[2])) / 1000 < epoch.admitted + wait + ARGV[3] then
@@ -106,10 +94,6 @@ if ARGV[10] ~= '0' then
   local highest_counter = redis.call('ZREVRANGE', KEYS[2], 0, 0, 'WITHSCORES')[2] or 0
   epoch.floor = math.max(epoch.floor, tonumber(highest_counter))
 end
--- Older clients know no roll call. They would get locks here that they cannot renew, unless the whole lag
--- seems to be over.
-epoch.admitted = epoch.admitted - (full_lag - lag)
-epoch.quarantine = epoch.quarantine + (full_lag - lag)
 keep_floor(epoch, redis.call)
 store_epoch()
 return 1
