@@ -12,8 +12,6 @@ var (
 	mediumClient    = clientConfig{name: "mid", ttl: 2, renewalTTLs: []uint8{2}}
 	longClient      = clientConfig{name: "long", ttl: 3, renewalTTLs: []uint8{3}}
 	growingClient   = clientConfig{name: "grows", ttl: 2, renewalTTLs: []uint8{2, 3}}
-	oldShortClient  = clientConfig{name: "old short", ttl: 1, old: true}
-	oldLongClient   = clientConfig{name: "old long", ttl: 3, renewalTTLs: []uint8{3}, old: true}
 	usesABC         = clientConfig{name: "old list", ttl: 3, renewalTTLs: []uint8{3}}
 	usesABD         = clientConfig{name: "new list", ttl: 1, nodes: "ABD", afterRemovalOf: "C"}
 	usesABDTooEarly = clientConfig{name: "new list", ttl: 1, nodes: "ABD"}
@@ -55,7 +53,6 @@ func TestMutualExclusion(t *testing.T) {
 		{"all lose the last grants, MaxTTL lowered", slow, config{maxTTL: 2, maxTTLChanges: lowered, losses: []loss{losesLastGrants}, majorityRestarts: true, clients: []clientConfig{mediumClient, shortClient}}},
 		{"all lose everything, no lock above the minimum quarantine", slow, config{maxTTL: 2, minQuarantine: 2, losses: allDataLost, majorityRestarts: true, unreachableNodes: true, clients: []clientConfig{growingClient, shortClient}}},
 		{"one restarts, one is unreachable", slow, config{maxTTL: 3, losses: anyLoss, unreachableNodes: true}},
-		{"old and new clients", slow, config{maxTTL: 3, losses: anyLoss, clients: []clientConfig{oldLongClient, longClient, shortClient}}},
 		{"a node is replaced", quick, config{maxTTL: 3, losses: allDataLost, clients: []clientConfig{usesABC, usesABD}}},
 		{"a node is replaced during a raise", slow, config{maxTTL: 1, maxTTLChanges: raised, losses: allDataLost, clients: []clientConfig{usesABC, usesABD}}},
 		{"two nodes are replaced", slow, config{maxTTL: 3, losses: allDataLost, clients: []clientConfig{usesABC, usesABD, usesADE}}},
@@ -75,7 +72,6 @@ func TestMutualExclusion(t *testing.T) {
 // necessary. A "mistake" is an operator error, and a "limit" is a known limitation of the design.
 func TestUnsafeCasesHaveTwoHolders(t *testing.T) {
 	searchEach(t, []testCase{
-		{"old clients: all come back from a snapshot", quick, config{maxTTL: 3, losses: []loss{loadsSnapshot}, majorityRestarts: true, clients: []clientConfig{oldLongClient, oldShortClient}}},
 		{"mutation: a node does not adopt its peers' MaxTTL", quick, config{maxTTL: 3, losses: allDataLost, mutation: ignorePeerMaxTTL}},
 		{"mutation: no limit on an acquire round", quick, config{maxTTL: 1, maxTTLChanges: raised, losses: allDataLost, mutation: noAcquireLimit}},
 		{"mutation: no limit on a renewal round", slow, config{maxTTL: 3, maxTTLChanges: loweredAndRaised, losses: allDataLost, mutation: noRenewalLimit}},
@@ -83,8 +79,6 @@ func TestUnsafeCasesHaveTwoHolders(t *testing.T) {
 		{"mutation: lowering forgets the former MaxTTL", quick, config{maxTTL: 3, maxTTLChanges: lowered, losses: allDataLost, mutation: loweringForgetsFormerTTL}},
 		{"mutation: renewals do not prolong the former MaxTTL", quick, config{maxTTL: 3, maxTTLChanges: lowered, losses: allDataLost, mutation: renewalForgetsFormerTTL}},
 		{"mutation: renewals are not checked", quick, config{maxTTL: 2, losses: []loss{loadsSnapshot}, majorityRestarts: true, clients: []clientConfig{growingClient, shortClient}, mutation: noRenewalCheck}},
-		{"mistake: MaxTTL raised while an old client remains", quick, config{maxTTL: 1, maxTTLChanges: raised, losses: allDataLost, clients: []clientConfig{longClient, oldShortClient}}},
-		{"mistake: MaxTTL lowered while an old client holds the lock", slow, config{maxTTL: 3, maxTTLChanges: lowered, losses: allDataLost, clients: []clientConfig{oldLongClient, shortClient}}},
 		{"mistake: a node is replaced while it runs", quick, config{maxTTL: 3, clients: []clientConfig{usesABC, usesABDTooEarly}}},
 		{"limit: all lose everything, a lock above the minimum quarantine", quick, config{maxTTL: 3, losses: allDataLost, majorityRestarts: true}},
 		{"limit: all come back from before a raise", quick, config{maxTTL: 1, maxTTLChanges: raised, losses: []loss{loadsSnapshot}, majorityRestarts: true}},

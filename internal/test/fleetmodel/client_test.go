@@ -23,7 +23,7 @@ func (f *fleet) clientSteps(c int) {
 		if n.usedBy>>c&1 == 0 {
 			continue
 		}
-		if n.phase == voting && n.owner == 0 && (settings.ttl == n.maxTTL || settings.ttl < n.maxTTL && !settings.old) {
+		if n.phase == voting && n.owner == 0 && settings.ttl <= n.maxTTL {
 			f.step("is granted", c, i, func(s *state) {
 				s.nodes[i].owner = uint8(c + 1)
 				s.nodes[i].keyTTL = settings.ttl
@@ -35,7 +35,7 @@ func (f *fleet) clientSteps(c int) {
 		for _, ttl := range settings.renewalTTLs {
 			if self.validity != 0 && int(n.owner) == c+1 && (self.roundTTL == 0 || self.roundTTL == ttl) && f.mayRenew(n, settings, ttl) {
 				f.step("renews", c, i, func(s *state) {
-					f.renew(&s.nodes[i], settings, ttl)
+					f.renew(&s.nodes[i], ttl)
 					f.countVote(s, c, i, ttl)
 				})
 			}
@@ -50,19 +50,18 @@ func (cfg *config) maxTTLGuesses(settings *clientConfig) []uint8 {
 }
 
 func (cfg *config) mayRenew(n *node, settings *clientConfig, ttl uint8) bool {
-	if settings.old || cfg.mutation == noRenewalCheck {
+	if cfg.mutation == noRenewalCheck {
 		return true
 	}
 	return ttl <= n.longestTTL() || n.phase == empty && ttl <= slices.Max(cfg.maxTTLGuesses(settings))
 }
 
-func (cfg *config) renew(n *node, settings *clientConfig, ttl uint8) {
+func (cfg *config) renew(n *node, ttl uint8) {
 	n.keyTTL = max(n.keyTTL, ttl)
 	if cfg.losesRenewals() {
 		n.persistedTTLs = n.formerTTLs
 	}
-	exceedsMaxTTL := ttl > n.maxTTL && cfg.mutation != renewalForgetsFormerTTL
-	if !settings.old && exceedsMaxTTL {
+	if ttl > n.maxTTL && cfg.mutation != renewalForgetsFormerTTL {
 		n.formerTTLs.put(ttl)
 	}
 }

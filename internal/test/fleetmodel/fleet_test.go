@@ -122,10 +122,10 @@ func (cfg *config) tick(s *state) {
 			n.age = min(n.age+1, largestTTL)
 		}
 	}
-	for c, settings := range cfg.clients {
+	for c := range cfg.clients {
 		self := &s.clients[c]
 		limit := self.roundTTL
-		if !settings.old && (self.validity == 0 && cfg.mutation != noAcquireLimit || self.validity != 0 && cfg.mutation != noRenewalLimit) {
+		if self.validity == 0 && cfg.mutation != noAcquireLimit || self.validity != 0 && cfg.mutation != noRenewalLimit {
 			limit = min(limit, cfg.minQuarantine) // The round must end before the catch-up of any of its voters begins.
 		}
 		if self.roundTTL != 0 {

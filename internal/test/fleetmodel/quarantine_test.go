@@ -14,17 +14,11 @@ func (f *fleet) quarantineSteps(c, i int) {
 	}
 	switch {
 	case n.phase > quarantined:
-	case n.phase < quarantined && settings.old:
-		admit(settings.ttl, settings.ttl)
 	case n.phase == stale:
 		admit(n.maxTTL, max(n.longestTTL(), f.minQuarantine))
 	case n.phase == empty:
 		for _, maxTTL := range f.maxTTLGuesses(settings) {
 			admit(maxTTL, max(maxTTL, f.minQuarantine))
-		}
-	case settings.old:
-		if n.maxTTL == settings.ttl && n.age >= n.quarantine {
-			f.step("ends the quarantine", c, i, func(s *state) { s.letVote(i) })
 		}
 	case !f.from.catchUps[0].active:
 		f.beginCatchUp(0, c, i)

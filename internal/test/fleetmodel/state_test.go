@@ -28,8 +28,6 @@ type clientConfig struct {
 	ttl  uint8
 	// renewalTTLs are the TTLs with which the client may extend its lock.
 	renewalTTLs []uint8
-	// old marks a client of a release in which MaxTTL is a client setting. Its MaxTTL equals ttl.
-	old bool
 	// nodes is the client's node list, or "" for the initial nodes.
 	nodes string
 	// afterRemovalOf lists the nodes that must be removed before the client starts.

@@ -15,10 +15,8 @@ var (
 	shortRenewed      = behaviour{ttl: long, extensions: []uint8{short, long}}
 	resumed           = behaviour{ttl: long, resumes: true}
 	renewedAndResumed = behaviour{ttl: long, extensions: []uint8{long}, resumes: true}
-	older             = behaviour{ttl: short, extensions: []uint8{short, long}, older: true}
 
-	handedOff        = behaviour{ttl: long, handoffTTL: short}
-	handedOffByOlder = behaviour{ttl: long, handoffTTL: long}
+	handedOff = behaviour{ttl: long, handoffTTL: short}
 
 	reader             = behaviour{ttl: long, reader: true}
 	renewedReader      = behaviour{ttl: long, extensions: []uint8{long}, reader: true}
@@ -77,8 +75,7 @@ func TestWritersAreSafe(t *testing.T) {
 		{"one node, with its data", quick, config{size: 1, clients: clients(renewedAndResumed, growing), losses: dataKept, majorityRestarts: true}},
 		{"all lose everything, short locks", quick, config{clients: clients(shortLock, shortLock), losses: allDataLost, majorityRestarts: true}},
 		{"one restarts, one is unreachable, the third has a note", slow, config{clients: clients(renewed), losses: dataLostOrKept, unreachableNodes: true, alwaysNoted: true}},
-		{"an older client ends quarantines", slow, config{clients: clients(renewed), losses: anyLoss, olderCatchUps: true}},
-		{"an older client extends for long", slow, config{clients: clients(older), losses: dataLostOrKept, olderCatchUps: true, alwaysNoted: true}},
+		{"any catch-up may wait instead of copying", slow, config{clients: clients(renewed), losses: anyLoss, waitingCatchUps: true}},
 		{"a lock is extended under a plain note", slow, config{clients: clients(growing), losses: dataLostOrKept, initialPlainNotes: true}},
 		{"no orphan if the release reaches all running nodes", slow, config{clients: clients(renewed, lease), losses: dataLostOrKept, releases: reachAll}},
 		{"no orphan if the release leaves the entries", quick, config{clients: clients(lease, shortLock), losses: allDataLost, releases: leaveEntries}},
@@ -117,7 +114,6 @@ func TestEvictionsAreSafe(t *testing.T) {
 func TestHandoffsAreSafe(t *testing.T) {
 	checkFleets(t, noViolation, []fleetCase{
 		{"one node", quick, config{size: 1, clients: clients(handedOff, lease), losses: dataKept, majorityRestarts: true, tombstones: 1}},
-		{"one node, from an older client", quick, config{size: 1, clients: clients(handedOffByOlder, lease), losses: dataKept, majorityRestarts: true, tombstones: 1}},
 		{"no orphan if the waiter dies", quick, config{size: 1, clients: clients(handedOff), losses: dataKept, majorityRestarts: true, releases: reachNone}},
 		{"three nodes", slow, config{clients: clients(handedOff), losses: allDataLost, tombstones: 1}},
 	})
@@ -179,9 +175,8 @@ func TestMutationsCauseTwoHolders(t *testing.T) {
 		{"one release ends a barrier", quick, config{clients: clients(lease, lease), losses: allDataLost, mutation: releaseEndsBarrier}},
 		{"the node's own list is ignored when too few nodes vote", quick, config{size: 1, clients: clients(lease), losses: dataKept, majorityRestarts: true, mutation: ownListLeftOut}},
 		{"a node that votes takes a late copy", quick, config{clients: clients(lease), losses: allDataLost, concurrentCatchUps: true, mutation: copiesToVoters}},
-		{"no note for older clients", quick, config{clients: clients(lease), losses: allDataLost, olderCatchUps: true, mutation: noNotes}},
-		{"a copy leaves no note", quick, config{clients: clients(lease), losses: allDataLost, olderCatchUps: true, mutation: copiesUnnoted}},
-		{"plain notes are mistaken for listed locks", quick, config{clients: clients(older), losses: allDataLost, olderCatchUps: true, alwaysNoted: true, mutation: oneKindOfNote}},
+		{"a long lock leaves no note", quick, config{clients: clients(lease), losses: allDataLost, waitingCatchUps: true, mutation: noNotes}},
+		{"a copy leaves no note", quick, config{clients: clients(lease), losses: allDataLost, waitingCatchUps: true, mutation: copiesUnnoted}},
 		{"pruning ignores plain notes", slow, config{clients: clients(growing), losses: dataKept, initialPlainNotes: true, mutation: pruneIgnoresPlainNotes}},
 		{"a copied reader replaces the other readers", slow, config{clients: clients(reader, reader), losses: allDataLost, mutation: copiedReaderReplacesReaders}},
 		{"a copied writer yields to readers", quick, config{clients: clients(lease, reader), losses: allDataLost, mutation: copiedWriterYieldsToReaders}},
@@ -216,16 +211,14 @@ func TestMutationsLeaveOrphans(t *testing.T) {
 // long lock.
 func TestKnownLimitations(t *testing.T) {
 	checkFleets(t, orphan, []fleetCase{
-		{"a missed release of an older client spreads", quick, config{clients: clients(lease), losses: allDataLost, releases: missOne}},
+		{"a missed release without a tombstone spreads", quick, config{clients: clients(lease), losses: allDataLost, releases: missOne}},
 		{"a missed release spreads if its only tombstone is lost", quick, config{clients: clients(lease), losses: allDataLost, releases: missOne, tombstones: 1}},
-		{"an older client hands off to a waiter that dies", quick, config{size: 1, clients: clients(handedOffByOlder), releases: reachNone}},
 	})
 	checkFleets(t, twoHolders, []fleetCase{
 		{"all nodes that had the lock lose it", quick, config{clients: clients(lease), losses: allDataLost, majorityRestarts: true}},
 		{"one node loses its last grants", quick, config{size: 1, clients: clients(lease), losses: lastGrantsLost, majorityRestarts: true}},
 		{"one restarts, one is unreachable, the third has no note", quick, config{clients: clients(lease), losses: allDataLost, unreachableNodes: true}},
 		{"a forced copy, after the node has lost its last grant", quick, config{clients: clients(lease), losses: lastGrantsLost, majorityRestarts: true, durableNode: true, forceBootstrap: true}},
-		{"a client that ignores notes is left", quick, config{clients: clients(lease), losses: allDataLost, catchUpsIgnoreNotes: true}},
 		{"waiting only, one node loses everything", quick, config{size: 1, clients: clients(lease), losses: allDataLost, majorityRestarts: true, waitingOnly: true}},
 		{"waiting only, one restarts, one is unreachable", quick, config{clients: clients(lease), losses: allDataLost, unreachableNodes: true, waitingOnly: true}},
 	})

@@ -12,7 +12,7 @@ const (
 	// fromAll copies from all nodes, its own included, because too few vote.
 	fromAll
 
-	// byWaiting copies nothing and waits out the notes, because a node is unreachable or the client is older.
+	// byWaiting copies nothing and waits out the notes, because a node is unreachable or the copy has failed.
 	byWaiting
 )
 
@@ -65,9 +65,6 @@ func (f *fleet) beginCatchUps(i int) {
 	n := &f.from.nodes[i]
 	if n.votes() || n.age < short && f.mutation != readingInQuarantine {
 		return
-	}
-	if f.catchUpsIgnoreNotes {
-		f.step("a client that ignores notes lets it vote", none, i, func(s *state) { f.letVote(s, i) })
 	}
 	k := slices.Index(f.from.catchUps[:], catchUp{})
 	lacksTurn := f.oneCatchUpPerNode && slices.Contains(n.targetOf[:], true)
@@ -148,7 +145,7 @@ func (f *fleet) readStep(k, i int) {
 			c.voters++
 		}
 		// The notes are read only once, before anything is copied.
-		if c.phase == firstReading && n.plainNote > 0 && f.mutation != oneKindOfNote {
+		if c.phase == firstReading && n.plainNote > 0 {
 			c.mustWait = true
 		}
 		if method == byWaiting {

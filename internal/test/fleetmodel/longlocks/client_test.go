@@ -106,10 +106,9 @@ func (f *fleet) extendSteps(c, i int) {
 	if self.stage != holding || !n.holds(self.value) {
 		return
 	}
-	older := f.clients[c].older
 	for _, ttl := range f.clients[c].extensions {
 		inOtherRound := self.roundTTL != 0 && self.roundTTL != ttl
-		if inOtherRound || !f.confirmsExtension(n, self.value, ttl, older) {
+		if inOtherRound || !f.confirmsExtension(n, self.value, ttl) {
 			continue
 		}
 		action := "extends"
@@ -117,7 +116,7 @@ func (f *fleet) extendSteps(c, i int) {
 			action = "extends for long"
 		}
 		f.step(action, c, i, func(s *state) {
-			f.extend(&s.nodes[i], self.value, ttl, older)
+			f.extend(&s.nodes[i], self.value, ttl)
 			f.countVote(s, c, i, ttl)
 		})
 	}

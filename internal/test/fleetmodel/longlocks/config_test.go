@@ -25,7 +25,7 @@ type config struct {
 	forceBootstrap bool
 
 	// tombstones is the number of tombstones that a release must leave before an orphan counts as a violation. With 0,
-	// a release leaves none, as with older clients.
+	// a release leaves none.
 	tombstones uint8
 
 	// liftsBarriers lets a request lift a barrier whose values no longer compete.
@@ -43,11 +43,8 @@ type config struct {
 	// oneCatchUpPerNode restricts concurrent catch-ups to different nodes, which holds unless a client stalls.
 	oneCatchUpPerNode bool
 
-	// olderCatchUps lets older clients end quarantines. They copy nothing, and wait out all notes.
-	olderCatchUps bool
-
-	// catchUpsIgnoreNotes lets clients that predate notes end a quarantine after their own MaxTTL.
-	catchUpsIgnoreNotes bool
+	// waitingCatchUps lets any catch-up copy nothing and wait out all notes, as it does if a copy fails.
+	waitingCatchUps bool
 
 	// waitingOnly is the design without lists and copies, in which every node waits out the notes.
 	waitingOnly bool
@@ -70,12 +67,9 @@ type behaviour struct {
 	// downgrades makes that replacement a reader.
 	downgrades bool
 
-	// handoffTTL is the TTL with which nodes hand the lock to the client, or 0 if the client acquires it itself. It is
-	// long if the previous holder is an older client. The client holds the lock once it has replaced that value.
+	// handoffTTL is the TTL with which nodes hand the lock to the client, or 0 if the client acquires it itself. The
+	// client holds the lock once it has replaced that value.
 	handoffTTL uint8
-
-	// older marks a client that predates long locks. It lists nothing, and extends as far as any note allows.
-	older bool
 }
 
 // A loss is what a restart does to a node's data.
@@ -103,7 +97,7 @@ const (
 	// forcedOnAll is like reachAll, but the tombstones are those of a ForceUnlock.
 	forcedOnAll
 
-	// leaveEntries is like reachAll, but the lists stay as they are, as with an older client's ForceUnlock.
+	// leaveEntries is like reachAll, but the lists stay as they are, as when the key is deleted by hand.
 	leaveEntries
 
 	// missOne is like reachAll, but one node that has the value misses the release.
@@ -144,7 +138,6 @@ const (
 	pruneShortensKey
 	pruneIgnoresPlainNotes
 	noNotes
-	oneKindOfNote
 	evictedValueNotLive
 	onlyMissingKeyIsEvicted
 	tombstonesIgnored
@@ -166,7 +159,7 @@ func (cfg *config) sourcesNeeded() int { return cfg.size - cfg.majority() + 1 }
 
 // mayWaitOutNotes reports whether a catch-up may copy nothing, and wait instead.
 func (cfg *config) mayWaitOutNotes() bool {
-	return cfg.olderCatchUps || cfg.unreachableNodes || cfg.waitingOnly
+	return cfg.waitingCatchUps || cfg.unreachableNodes || cfg.waitingOnly
 }
 
 // mayEvict reports whether the nodes have an eviction policy.

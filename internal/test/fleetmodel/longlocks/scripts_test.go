@@ -30,21 +30,18 @@ func (cfg *config) set(n *node, v value, ttl uint8) {
 func underPlainNote(n *node, v value) bool { return n.plainNote > 0 && !n.isListed(v) }
 
 // confirmsExtension reports whether a node that holds v extends it.
-func (cfg *config) confirmsExtension(n *node, v value, ttl uint8, olderClient bool) bool {
-	switch {
-	case ttl == short, underPlainNote(n, v):
+func (cfg *config) confirmsExtension(n *node, v value, ttl uint8) bool {
+	if ttl == short || underPlainNote(n, v) {
 		return true
-	case olderClient:
-		return n.note > 0 || n.plainNote > 0
 	}
 	return n.votes() || cfg.waitingOnly || cfg.mutation == longRenewalsInQuarantine
 }
 
-func (cfg *config) extend(n *node, v value, ttl uint8, olderClient bool) {
+func (cfg *config) extend(n *node, v value, ttl uint8) {
 	switch {
 	case ttl == short, cfg.mutation == renewalsUnlisted:
 		raise(&n.key[v], ttl)
-	case olderClient, underPlainNote(n, v):
+	case underPlainNote(n, v):
 		n.key[v] = ttl
 		n.plainNote = ttl
 	default:
