@@ -2,7 +2,6 @@ package check
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/quorumlock/redlock/chaos/history"
 )
@@ -19,7 +18,6 @@ func (r run) checkProgress() Result {
 	if !r.Progress || !r.hasPlan || hasSets && !eachCall {
 		return found.toResult(Result{Name: "progress", Claim: C3, Waived: true})
 	}
-	calls = slices.DeleteFunc(calls, r.wasRefusedForItsTTL)
 	for _, part := range splitOffLongLocks(calls) {
 		ofPart := r.forName(part[0].Name)
 		if eachCall {
@@ -35,23 +33,15 @@ func (r run) checkProgress() Result {
 }
 
 // guaranteesEachCall reports whether progress must hold for each call. A history without a RoundTrip qualifies only if
-// it was written by hand, which an empty Lock indicates. The tier "nodes" is an exception, because earlier versions of
-// chaos.Judge left Lock empty if the Subject had no Name.
+// it was written by hand, which an empty Lock indicates.
 func (r run) guaranteesEachCall() bool {
-	byHand := r.Lock == "" && r.plan.Tier != "nodes"
-	return r.RoundTrip > 0 || byHand
+	return r.RoundTrip > 0 || r.Lock == ""
 }
 
 // isSimulation reports whether the history comes from this library in simulated time. In real time a healthy node may
 // time out just because the machine is busy, and other lock implementations guarantee less.
 func (r run) isSimulation() bool {
 	return r.hasPlan && r.RoundTrip > 0 && (r.plan.Tier == "sim" || r.plan.Tier == "stack")
-}
-
-// wasRefusedForItsTTL reports whether a call was rejected because its TTL is above the MaxTTL. That happens only in the
-// histories of older clients, which Recheck must still support.
-func (r run) wasRefusedForItsTTL(c history.Record) bool {
-	return c.Kind == history.Try && c.Granted == 0 && len(r.plan.TTLs) > 0 && strings.Contains(c.Text, "above the MaxTTL")
 }
 
 // maxFindings is the number of findings at which checkProgress stops, since each may take a pass over a lock's calls.

@@ -1,7 +1,6 @@
 package check
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -108,8 +107,8 @@ func (r run) keyInterval(c history.Record) interval {
 	case c.Kind == history.Hold:
 		return interval{grantTime(c), max(c.End, c.Freed) + r.minHoldLeft(c)}
 	case strings.Contains(c.Text, workload.ErrDetached.Error()):
-		// The keys of the detached lock stay until they expire. Histories from earlier versions do not show the grant.
-		return interval{cmp.Or(c.Granted, c.Call), c.Return + r.keyLife}
+		// The keys of the detached lock stay until they expire.
+		return interval{c.Granted, c.Return + r.keyLife}
 	case c.Granted > 0:
 		// Detach failed, and the client released the lock.
 		return interval{c.Granted, c.Return}

@@ -9,7 +9,7 @@ import (
 )
 
 // A call waits 200 ms for a free lock, which only the per-call check with a short round trip rejects. That check is
-// skipped if the header has a Lock but no RoundTrip, as it does for earlier versions and other implementations.
+// skipped if the header has a Lock but no RoundTrip, as it does for other implementations.
 func TestHeaderSelectsPerCallChecks(t *testing.T) {
 	_, records := mustParseHistory(t, "hold 0 200 300")
 	for _, c := range []struct {
@@ -26,19 +26,6 @@ func TestHeaderSelectsPerCallChecks(t *testing.T) {
 		if got := Records(c.header, records, Tally{}).Result("progress"); got.Verdict != c.want || got.Waived {
 			t.Errorf("lock %q, round trip %v: %+v", c.header.Lock, c.header.RoundTrip, got)
 		}
-	}
-}
-
-// Earlier versions of chaos.Judge left Header.Lock empty if the Subject had no Name. Such a history must not be checked
-// call by call, so it passes although its third call overtakes the second.
-func TestOldHistoryOfUnnamedLibraryMayBeUnfair(t *testing.T) {
-	_, records := mustParseHistory(t, "hold 0 1 30s\nhold 5 40s 41s\nhold 29s 30s 40s")
-	header := history.Header{
-		Plan:     "tier nodes\nnodes 5\nclients 6\nnames 1\nttl 30s\nmaxttl 30s\nduration 1m\n",
-		Progress: true,
-	}
-	if got := Records(header, records, Tally{}).Result("progress"); got.Verdict != True || got.Waived {
-		t.Errorf("%+v", got)
 	}
 }
 

@@ -33,8 +33,7 @@ func (cc *callChecker) findUnbrokenTies(calls []*call) {
 	}
 }
 
-// isFailedTry reports whether a call did not wait, and was refused before the plan was over. It tests TryFeature rather
-// than Once so that old histories still pass: the versions that broke only some ties recorded no features.
+// isFailedTry reports whether a call did not wait, and was refused before the plan was over.
 func (cc *callChecker) isFailedTry(c *call) bool {
 	return c.Kind == history.Try && c.uses(fault.TryFeature) && c.Granted == 0 && c.Outcome == history.Fail && c.Return < cc.plan.Duration
 }

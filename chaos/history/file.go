@@ -29,13 +29,12 @@ type Header struct {
 	Leases bool `json:"leases"`
 	// Server is the server version of the nodes.
 	Server string `json:"server,omitempty"`
-	// Progress enables the liveness checks (C3), and Cost enables the server load check (C4). Histories that predate
-	// these checks do not contain the records that they require.
+	// Progress enables the liveness checks (C3), and Cost enables the server load check (C4).
 	Progress bool `json:"progress,omitempty"`
 	Cost     bool `json:"cost,omitempty"`
 	// RoundTrip is the round-trip time of a request in the absence of faults. If it is set, C3 is checked for each
-	// call, with limits that are multiples of RoundTrip. If it is 0 and Lock is set, as in histories from earlier
-	// versions, C3 requires only that some client acquires a free lock.
+	// call, with limits that are multiples of RoundTrip. If it is 0 and Lock is set, as for other lock
+	// implementations, C3 requires only that some client acquires a free lock.
 	RoundTrip time.Duration `json:"roundtrip,omitempty"`
 	// ClockSkew is the maximum difference between the nodes' clocks in the absence of faults.
 	ClockSkew time.Duration `json:"clockskew,omitempty"`

@@ -81,7 +81,7 @@ const (
 	// Crashed means that the holder's process was killed.
 	Crashed = "crashed"
 	// Abandoned means that the holder was still working when Close stopped waiting for Unlock, so the keys were left to
-	// expire. It never occurs in histories from earlier versions.
+	// expire.
 	Abandoned = "abandoned"
 )
 
@@ -89,7 +89,7 @@ const (
 // and a semaphore.
 type Mode string
 
-// Lock modes. Histories that predate Shared and Permit contain only Exclusive.
+// Lock modes.
 const (
 	Exclusive Mode = ""
 	// Shared holds may overlap with other shared holds.
@@ -141,18 +141,17 @@ type Record struct {
 	Granted time.Duration `json:"granted,omitempty"`
 
 	// Timeout is the time from Call until the deadline of the call's context. It is zero if the context has no deadline,
-	// or if the Wait option ends the call first. It applies to Hold and Try records of blocking calls, and is never set
-	// in histories from earlier versions.
+	// or if the Wait option ends the call first. It applies to Hold and Try records of blocking calls.
 	Timeout time.Duration `json:"timeout,omitempty"`
 
 	// Failed is when the acquisition failed, if the client then closed its Locker. Return includes the time for Close. It
-	// applies to Try records, and is never set in histories from earlier versions.
+	// applies to Try records.
 	Failed time.Duration `json:"failed,omitempty"`
 
 	// Features lists the features used by a Hold or Try, under the same names as in plans.
 	Features []string `json:"features,omitempty"`
 	// Early indicates that the lock was lost before its Lease or MaxHold had elapsed, for a reason other than Close. It
-	// applies to Hold records, and is never set in histories from earlier versions.
+	// applies to Hold records.
 	Early bool `json:"early,omitempty"`
 
 	// These fields apply to Read, Write and Final records. Value is the value read or written, and Saw is the value
