@@ -214,7 +214,7 @@ func TestLocker(t *testing.T) {
 		f.requireStopsAfter(0, 0)
 		f.requireTotalRunsAfter(10*time.Minute, 20)
 	})
-	runScenario(t, "either lock of an older version blocks a run, and a skipped run leaves no hold", func(f *fixture) {
+	runScenario(t, "either lock of another host blocks a run, and a skipped run leaves no hold", func(f *fixture) {
 		oldVersion, ctx := f.newRedlock(), f.Context()
 		locker, _ := redlockgocron.NewLocker(f.newRedlock(), time.Hour)
 		for _, name := range []string{"report", "report/started"} {

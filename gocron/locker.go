@@ -98,7 +98,7 @@ func (l *Locker) SetMaxHold(d time.Duration) { l.maxHold = d }
 // If nodes are quarantined, for example after a restart, Lock waits until they can vote again, which delays the run.
 // The deduplication window for a delayed run is at least 4 s. See [Locker.SetLongestQuarantine].
 func (l *Locker) Lock(ctx context.Context, name string) (gocron.Lock, error) {
-	// Older versions acquire these two locks in this order. With a different order, an old and a new host could acquire
+	// All hosts must acquire these two locks in this order. With a different order, an old and a new host could acquire
 	// one lock each, and both would skip the run.
 	started, err := l.acquire(ctx, name+"/started", redlock.MinHold(l.hold))
 	if err != nil {

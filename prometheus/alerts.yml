@@ -91,7 +91,6 @@ groups:
             problems.
           runbook_url: https://github.com/quorumlock/redlock/blob/main/docs/operations.md#non-voting-nodes
 
-      # Older versions of the prometheus module lack this gauge, but RedlockNodeDown reports their long quarantines.
       - alert: RedlockNodeQuarantined
         expr: max by (job, node) (redlock_node_quarantined) == 1
         for: 2m

@@ -67,8 +67,7 @@ func ParseMessage(text string) (message Message, ok bool) {
 		message.Token = parser.nextNumber()
 	}
 	message.Next = parser.nextField()
-	// The last field is optional, because older clients would reject it. It is sent only when a Handoff with
-	// a Suffix hands the key off.
+	// The last field is optional. It is sent only when a Handoff with a Suffix hands the key off.
 	if parser.rest != "" {
 		message.Rival = parser.nextNumber()
 	}

@@ -20,7 +20,7 @@ func SlotCount(value string) int { return readMarkedNumber(value, slotCountMark)
 // WithFairMark marks the value of a waiter for a permit, which must have its slot count, as that of a Fair call. Nodes
 // hand no permit off to such a waiter, and offer it one only near the head of the queue; see [MaxSlotsAheadOfFair].
 //
-// The mark is a zero before the slot count, so that all older clients still read that number.
+// The mark is a zero before the slot count, which leaves that number unchanged.
 func WithFairMark(value string) string { return strings.Replace(value, slotCountMark, fairMark, 1) }
 
 // HasFairMark reports whether a value has the mark of [WithFairMark].

@@ -120,8 +120,7 @@ func (c *Claim) NextWaiter() (best string, mostNodes int) {
 }
 
 // HandleMessage records a message from node i. It returns false for a Free message, which is meant for a waiter.
-// It also returns false for the handoff of another key. Older clients can cause that, because they use one queue
-// for both "{name}" and "name".
+// It also returns false for the handoff of another key.
 func (in *inbox) HandleMessage(i int, message protocol.Message) (used bool) {
 	c := in.claim
 	if message.Kind == protocol.MessageFree || message.Kind == protocol.MessageGranted && message.Key != c.Key() {

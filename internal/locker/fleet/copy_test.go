@@ -67,8 +67,8 @@ func (n *modelNode) release(key string) {
 	n.execute(protocol.Release{Key: key, Value: "holder"}.Request())
 }
 
-// releaseAsOlderClient releases the key without leaving a tombstone, like the rollback of a failed Resume.
-func (n *modelNode) releaseAsOlderClient(key string) {
+// releaseWithoutTombstone releases the key like the rollback of a failed Resume.
+func (n *modelNode) releaseWithoutTombstone(key string) {
 	n.execute(protocol.Release{Key: key, Value: "holder", RestoreValue: "gone"}.Request())
 }
 
@@ -137,7 +137,7 @@ func runWithModelNodes(t *testing.T, f func(t *testing.T, admin *Admin, nodes []
 	})
 }
 
-// An older client leaves no record of its release, so the catch-up copies the released lock to node 0. It then finds
+// The release leaves no tombstone, so the catch-up copies the released lock to node 0. It then finds
 // that no other node has the lock, and cuts the copy's TTL from an hour to one quarantine.
 func TestLockThatIsReleasedDuringTheCopyIsPruned(t *testing.T) {
 	runWithModelNodes(t, func(t *testing.T, admin *Admin, nodes []*modelNode) {
@@ -147,7 +147,7 @@ func TestLockThatIsReleasedDuringTheCopyIsPruned(t *testing.T) {
 		// Node 1 has been read by then, and the copy is still to come.
 		nodes[2].beforePage(1, func() {
 			for _, n := range nodes {
-				n.releaseAsOlderClient("k")
+				n.releaseWithoutTombstone("k")
 			}
 		})
 		<-admin.CatchUp(0)

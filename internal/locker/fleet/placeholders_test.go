@@ -48,7 +48,6 @@ func TestPlaceholderIsCopiedAndNodeVotesWhileAnotherIsDown(t *testing.T) {
 	})
 }
 
-// An older client may perform the catch-up, and copies no placeholders.
 func TestPlaceholdersAreCopiedOnceDuringEachQuarantine(t *testing.T) {
 	runWithModelNodes(t, func(t *testing.T, admin *Admin, nodes []*modelNode) {
 		leavePlaceholder(dailyJob, nodes...)

@@ -15,7 +15,7 @@ const (
 	maxRepairPause = 100 * time.Millisecond
 
 	// maxRepairRepeats limits the repetitions after one renewal, since the other value may stay. More than one is
-	// needed for competing clients that are slow, or that ignore the node's wait for the repair, as older clients do.
+	// needed for competing clients that are slow.
 	maxRepairRepeats = 8
 )
 

@@ -21,8 +21,8 @@ const shortHandoff = 3 * time.Second
 // handoffTTL returns the TTL of a key that is handed off to a call. If that is not the call's own TTL, the call
 // extends the key before it returns.
 //
-// The waiter writes this TTL into its queue entry. So the scripts of older clients use it too, and the waiter knows
-// the key's validity without being told.
+// The waiter writes this TTL into its queue entry. So the holder's script uses it, and the waiter knows the key's
+// validity without being told.
 func handoffTTL(c *Call) time.Duration {
 	if c.TTL <= min(c.MaxTTL, longestFullHandoff) {
 		return c.TTL

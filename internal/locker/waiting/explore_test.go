@@ -17,7 +17,7 @@ var smallScripts = []struct{ name, actions string }{
 	{"free lock", "a waits x hold=3ms, b waits x hold=3ms"},
 	{"handoff", "a holds x, b1 waits x hold=3ms, 1ms, a1 waits x hold=3ms, b2 waits x hold=3ms, 8ms, a unlocks"},
 	{"release while they enter", "a holds x, b waits x hold=3ms, 1ms, c waits x hold=3ms, 2ms, a unlocks"},
-	{"older holder", "a holds x, b1-2 waits x hold=3ms, 8ms, a unlocks-as-older-client"},
+	{"handoff without a suffix", "a holds x, b1-2 waits x hold=3ms, 8ms, a unlocks-without-suffix"},
 	{"newcomer", "a holds x, b waits x hold=3ms, 8ms, a releases, 2ms, a1 pushes x hold=3ms"},
 	{"deadline at a handoff", "a holds x, b1 waits x wait=11ms, b2 waits x TTL=20s hold=3ms, 8ms, a unlocks"},
 	{"deadline at a turn", "a holds x, b1 waits x wait=11ms, b2 waits x hold=3ms, 8ms, a releases"},

@@ -159,8 +159,7 @@ func (e *queueEntry) recordForceUnlock(value string) {
 }
 
 // findOrCreatePendingGrant returns the record of a handed-off key and value, and creates the record on first use. The
-// result is nil if the key was already used or released, or is not the expected key. A wrong key can come from
-// older clients, which use one queue for the names "x" and "{x}" and may hand off either.
+// result is nil if the key was already used or released, or is not the expected key.
 func (a *agent) findOrCreatePendingGrant(addressee *queueEntry, handed protocol.Entry) *trackedGrant {
 	if grant := addressee.grantsByValue[handed.Value]; grant != nil {
 		if grant.settled || grant.Key != handed.Key {
@@ -368,8 +367,8 @@ func (a *agent) markGrantSettledAndStopTracking(grant *trackedGrant) {
 	entry := grant.addressee
 	delete(a.chosenAsSuccessorAtByWaiterID, entry.waiterID)
 	if grant.Value == entry.value {
-		// Older clients hand off the entry's own value instead of deriving a new one. A value may be used
-		// only once (R1), so the entry continues with a new suffix.
+		// A node hands off the entry's own value if the handoff has no suffix, or if the agent has lapsed there. A value
+		// may be used only once (R1), so the entry continues with a new suffix.
 		a.scheduleRemovalFromNodes(entry)
 		afterSuffix := entry.value[protocol.StemLength+protocol.SuffixLength:]
 		entry.setValue(protocol.Stem(entry.value) + a.machine.cfg.NewSuffix() + afterSuffix)

@@ -8,7 +8,7 @@ import (
 	"github.com/quorumlock/redlock/internal/protocol"
 )
 
-// Older clients have one queue for "x" and "{x}", and may hand either key to a waiter.
+// A call must never receive a key other than its own, however similar the names are.
 func TestGrantOfAnotherKeyServesNobody(t *testing.T) {
 	w := newWorld()
 	if err := w.runActions("a holds x, b waits x, 10ms"); err != nil {

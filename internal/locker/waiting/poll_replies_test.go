@@ -117,7 +117,7 @@ func TestNextPollComesWhenAMajorityMayBeFree(t *testing.T) {
 	}
 }
 
-// An entry gets a new value after a handoff by an older client. A node may have missed the removal of the old one.
+// An entry gets a new value after a handoff of its own value. A node may have missed the removal of the old one.
 func TestEntryWithAnEarlierValueOfACallIsRemoved(t *testing.T) {
 	l := newLoneWaiter(t)
 	stale := protocol.QueueEntry{Waiter: protocol.WaiterName(protocol.Stem(l.call.Values[0])+"previous", ttl)}

@@ -7,8 +7,7 @@ import (
 )
 
 // stalledWaiter is another Locker's waiter that is first for a free slot but does not acquire the
-// slot. It may reach other nodes than this Locker, and find a stale key there for as long as a lease lasts. Older
-// clients even keep their entries if they reach only a minority.
+// slot. It may reach other nodes than this Locker, and find a stale key there for as long as a lease lasts.
 type stalledWaiter struct {
 	// waiterID identifies the waiter, and is "" if no waiter is stalled.
 	waiterID string

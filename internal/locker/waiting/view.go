@@ -70,7 +70,7 @@ func (a *agent) handleFreeSlotMessage(i int, entry *queueEntry, msg protocol.Mes
 	case entry.awaitsPollAfterFairTurn():
 		return
 	case !slotKnown || !entry.storedOnNodes:
-		// Either an older client sent the offer without naming the slot, or the entry has left the queue.
+		// Either the offer names no slot of this semaphore, or the entry has left the queue.
 		// A poll finds the free slot, and makes the nodes offer the slot to the next waiter.
 		a.nextPollWakesOtherLockers = true
 		if !entry.storedOnNodes {

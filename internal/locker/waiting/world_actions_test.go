@@ -116,8 +116,8 @@ func (w *world) actAs(name string, s *scenario.Step) {
 		w.newCaller(name, s).begin(verb == "pushes")
 	case "unlocks":
 		w.caller(name).unlock(handOffWithNewSuffix)
-	case "unlocks-as-older-client":
-		w.caller(name).unlock(handOffAsOlderClient)
+	case "unlocks-without-suffix":
+		w.caller(name).unlock(handOffWithoutSuffix)
 	case "releases":
 		w.caller(name).unlock(releaseWithoutHandoff)
 	case "quits":

@@ -52,8 +52,8 @@ func TestMarksOfWaiters(t *testing.T) {
 	})
 }
 
-// Go and Lua must agree on the Fair mark. The mark must not change the parsed slot count, even with the pattern that
-// the oldest clients use. The expected value is "slotCount isFair".
+// Go and Lua must agree on the Fair mark. The mark must not change the parsed slot count.
+// The expected value is "slotCount isFair".
 func TestFairMark(t *testing.T) {
 	t.Parallel()
 	onEmbeddedAndRealServer(t, func(t *testing.T, eval evalFunc) {
@@ -65,8 +65,6 @@ func TestFairMark(t *testing.T) {
 				require.Equal(t, marked+" in Lua", eval(script, 0, protocol.WaiterName(marked, time.Second)), any(marks))
 			}
 		}
-		entry := protocol.WaiterName(protocol.WithFairMark(protocol.WithSlotCount("v-_", 10)), time.Second)
-		require.Equal(t, entry+" for the oldest clients", eval("return tonumber(string.match(ARGV[1], '^%d+|[%w_-]+#(%d+)$'))", 0, entry), any(int64(10)))
 	})
 }
 

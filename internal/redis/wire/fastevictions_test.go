@@ -31,7 +31,7 @@ var evictionStates = []struct {
 	{"record lost", "DEL redlock:evictions", false, false, true},
 	{"record malformed", "SET redlock:evictions x", false, false, true},
 	{"counters lost", "DEL redlock:tokens", false, false, true},
-	{"record of an older client", "SET redlock:evictions 0; DEL redlock:tokens", true, true, true},
+	{"record in format 2", "SET redlock:evictions 0; DEL redlock:tokens", true, true, true},
 }
 
 // Under an eviction policy the fast path must agree with the general path, and must serve a node that is healthy.

@@ -38,8 +38,8 @@ func requireNoRenewals(t *testing.T, m *master) {
 func TestReplacedMasterWithALoadingReplicaDoesNotRenew(t *testing.T) {
 	t.Parallel()
 	for name, patch := range map[string]scriptPatch{
-		"a current client starts the quarantine": unpatched,
-		"an older client starts the quarantine":  {"is_new_master and count.attached > 0", "count.attached > 0"},
+		"a current follow record":     unpatched,
+		"a follow record in format 3": {"is_new_master and count.attached > 0", "count.attached > 0"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			old := newVotingMaster(t, newScriptServer(t), patch, "a", "b")

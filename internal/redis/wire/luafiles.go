@@ -71,8 +71,8 @@ func readLuaFile(name string) string {
 // witness.lua expects.
 const WitnessUnusable = "the witness has an unexpected encoding"
 
-// The epoch is stored as the string identity|MaxTTL|N|admitted|quarantine|floor (R9). Older clients match exactly
-// this format, so any further fact needs a key of its own. [protocol.ParseEpoch] reads the same text in Go.
+// The epoch is stored as the string identity|MaxTTL|N|admitted|quarantine|floor (R9). Every client matches exactly
+// this pattern, so any further fact needs a key of its own. [protocol.ParseEpoch] reads the same text in Go.
 const (
 	// epochPattern is the Lua pattern that captures the fields of an epoch.
 	epochPattern = "^(%x+)|(%d+)|(%d+)|(%d+)|(%d+)|(%d*)$"

@@ -146,12 +146,12 @@ func TestEachRuleOfReplicasIsNeeded(t *testing.T) {
 			},
 		},
 		{
-			rule:     "the quarantine covers the longer lag of older clients",
+			rule:     "the quarantine covers the longer lag in a record of format 2",
 			disable:  scriptPatch{"old_sentinel and old_sentinel.lag or 0", "0"},
 			replicas: []string{"a", "b"},
 			scenario: func(old *master) *master {
 				old.mustSet(keyspace.Identity, old.identity+"|2|12000", 0)
-				old.send(protocol.Admit{}.Request()) // A current client that connects later must keep the lag.
+				old.send(protocol.Admit{}.Request()) // A client that connects later must keep the lag.
 				old.grants = append(old.grants, old.now.Add(11*time.Second))
 				return failOverDuringPartition(old)
 			},

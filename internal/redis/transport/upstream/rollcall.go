@@ -117,7 +117,8 @@ func (s *slot) attendRollCall(conn driver.Conn, server string) (again bool) {
 		}
 		return true
 	case wire.RollCallBehind:
-		// The periodic check may never see this state, because an older client lengthens the quarantine again.
+		// The periodic check may never see this state, because a client that cannot read the owner record
+		// lengthens the quarantine again.
 		if s.options.OnNeedsCatchUp != nil {
 			s.options.OnNeedsCatchUp()
 		}

@@ -30,7 +30,8 @@ end
 
 -- shorten_quarantine replaces the full lag in an epoch's quarantine by the proven one, and returns true if that
 -- has changed the epoch. without_lag is the rest of the quarantine. A quarantine of any other length has a reason
--- that this client does not know, and stays. An older client puts the full lag back, so this may be needed again.
+-- that this client does not know, and stays. A client that cannot read the owner record puts the full lag back,
+-- so this may be needed again.
 local function shorten_quarantine(epoch, without_lag, full_lag, lag)
   if lag == full_lag or epoch.quarantine ~= without_lag + full_lag then
     return false

@@ -9,8 +9,8 @@
 --
 -- The eviction record is a string key. It holds evicted_keys as it was when the epoch was written,
 -- followed by '|counters' if the counters had the start of the quarantine then, and by '|evicted' if an
--- eviction caused that epoch. The record is separate from the epoch, whose format older clients match
--- exactly. A server that has no eviction policy and has never evicted needs no record.
+-- eviction caused that epoch. Format 2 lacks '|counters', and format 1 has no record. A server that has
+-- no eviction policy and has never evicted needs none either.
 --
 -- Scripts get the eviction state as an argument. It is what the client knows about the server:
 --   ''     the server has no eviction policy

@@ -22,7 +22,7 @@ elseif abstention and reason ~= 'quarantine' then
   return abstention
 end
 record_received_bytes(epoch.identity)
--- An older client may have set the floor, and may also be the first to see the next restart. A failure is ignored,
+-- Formats 1, 2 and 3 have the floor only in the epoch, which may be evicted or deleted. A failure is ignored,
 -- because a node that refuses writes must still report its status.
 keep_floor(epoch, redis.pcall)
 -- Usually none of these sets exists, and one command shows that.

@@ -21,8 +21,8 @@ end
 redis.call('DEL', KEYS[2] .. ':')
 if tonumber(old_max_ttl) > tonumber(ARGV[1]) then
   if not epoch.floor then
-    -- The catch-up of an older client may compute the quarantine anew from the TTL record, even during the
-    -- failover lag. So the old MaxTTL must stay there until the quarantine ends.
+    -- A catch-up of the previous release may compute the quarantine anew from the TTL record.
+    -- So the old MaxTTL must stay there until the quarantine ends.
     local quarantine_end = math.min(epoch.admitted, read_clock_ms()) + epoch.quarantine
     redis.call('ZADD', ttls_key, 'GT', string.format('%.0f', quarantine_end), old_max_ttl)
   end

@@ -59,7 +59,7 @@ if reason == 'new' or reason == 'evicted' then
     admitted = start,
     quarantine = math.max(longest_unlisted_ttl(max_ttl), ARGV[3] + 0) + lag,
   }
-  -- An older client may have set the floor, and then only the epoch has it.
+  -- Formats 1, 2 and 3 have the floor only in the epoch.
   keep_floor(old_epoch, redis.call)
   redis.call('SET', KEYS[1], format_epoch(epoch))
   -- The negative score keeps this member below all counters.

@@ -2,7 +2,7 @@
 --
 -- Each quarantine begins with an epoch that has no floor, because all clients take a floor to mean that the node has
 -- caught up. But until the next grant, the floor may be the node's only record of earlier tokens. It is therefore also
--- stored as a member of the counters. Older clients never remove that member, and read it as the highest counter.
+-- stored as a member of the counters. A catch-up thus includes it when it reads the highest counter.
 
 -- keep_floor stores the floor of an epoch among the counters, if there is one. call is redis.call or redis.pcall.
 local function keep_floor(epoch, call)

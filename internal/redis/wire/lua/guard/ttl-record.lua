@@ -5,7 +5,7 @@
 --   "30000"     a TTL of locks that are not listed, because the MaxTTL was that high when they began.
 --               Every quarantine lasts that long
 --   "30000.0"   a note: a TTL of long locks, which are listed (R19). Only a node that cannot get a copy
---               of those waits that long. Older clients copy nothing, and read both kinds as numbers
+--               of those waits that long
 
 local ttls_key = namespace .. '${ttls_key}'
 
@@ -35,9 +35,9 @@ local function longest_unlisted_ttl(max_ttl)
   return longest_unlisted
 end
 
--- set_ttls_expiry lets the TTL record expire with its last member. Older clients rely on that: they
--- give a record without an expiry the TTL of their own lock, which may be shorter. Under an eviction
--- policy, which older clients refuse, the record gets no expiry, so that volatile-* cannot evict it.
+-- set_ttls_expiry lets the TTL record expire with its last member. Scripts then need only one command
+-- to see that it is gone. Under an eviction policy the record gets no expiry, so that volatile-*
+-- cannot evict it.
 local function set_ttls_expiry(eviction)
   local left = redis.call('PTTL', ttls_key)
   if left == -2 then

@@ -56,7 +56,7 @@ local restores_listed = may_have_evicted(ARGV[3])
 -- needs_copy returns false if this node has the placeholder already, or knows that it was removed.
 local function needs_copy(key, value)
   local entry = list_entry(key, value)
-  -- An entry without its key shows a removal that has left no tombstone, such as the ForceUnlock of an older client.
+  -- An entry without its key shows a removal that has left no tombstone, such as a deletion by hand.
   if not restores_listed and redis.call('ZSCORE', placeholders_key, entry) then
     return false
   end

@@ -8,7 +8,7 @@ local function split_entry(entry)
 end
 
 -- is_in_use returns true if a listed value may still be somebody's lock. An entry outlives its value if
--- the key was deleted by hand or by an older client. holder is the content of the key.
+-- the key was deleted by hand. holder is the content of the key.
 local function is_in_use(key, value, holder)
   -- A Resume that has replaced a value may still fail, and then restores it. The new value may have been
   -- replaced in turn. A longer chain than this is not followed, and counts as in use.

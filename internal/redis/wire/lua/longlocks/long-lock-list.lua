@@ -23,8 +23,8 @@ end
 -- has no expiry: its eviction would cost the node its vote.
 local tombstones_key = namespace .. '${tombstones_key}'
 
--- A mark at its end tells the tombstone of a ForceUnlock from that of a release. That of an older client names no
--- value, so on one node it may come late and delete the next lock, which the other nodes still hold.
+-- A mark at its end tells the tombstone of a ForceUnlock from that of a release. A ForceUnlock may reach
+-- only a minority of the nodes, and the holder then keeps its lock.
 local released_mark = ''
 local forced_mark = '!'
 

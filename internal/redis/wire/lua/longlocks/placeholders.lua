@@ -1,8 +1,8 @@
 -- This file lists the placeholders of MinHolds (R11). It must follow long-locks.lua.
 --
 -- A placeholder that outlasts a quarantine is listed, so that a restarted node can get a copy. The list has the format
--- of the list of long locks, but is a separate key and has no notes. All clients, including older ones, keep a node
--- from voting until it has the long locks, and a MinHold must not have that effect.
+-- of the list of long locks, but is a separate key and has no notes. A node does not vote
+-- until it has the long locks, and a MinHold must not have that effect.
 
 -- has_placeholders returns true if the list exists, and the user may read it.
 local function has_placeholders()

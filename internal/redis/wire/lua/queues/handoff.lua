@@ -40,7 +40,7 @@ local giver = slots > 1 and agent_of(locker_of(ARGV[1]), ARGV[9])
 
 -- new_value returns the value that the key gets, or nil if the waiter is gone or gets no more permits.
 -- If an agent receives the key, it also returns that agent's score. An agent takes the key for any of
--- its waiters. An older client takes only the value of its own entry, and no permit.
+-- its waiters. An entry without an agent gets only its own value, and no permit.
 local function new_value(entry, agent)
   local value = value_of(entry)
   local score = suffix ~= '' and agent_score(queue, agent)

@@ -131,8 +131,7 @@ local function announce_idle(own_entries, free_count)
   end
 end
 
--- announce_overload forwards the notice of an overload to each other agent in the queue. An older client
--- without an agent would take the notice for the name of a waiter.
+-- announce_overload forwards the notice of an overload to each other agent in the queue. Only agents act on it.
 local function announce_overload()
   if string.sub(ARGV[7], 1, 8) ~= 'overload' then
     return

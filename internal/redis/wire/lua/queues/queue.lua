@@ -9,10 +9,10 @@
 --   "@repair"     the negated time in ms until which a repair is expected, as the score; see extend.lua
 --
 -- The entry of a watcher has its ticket raised by ${watcher_ticket_offset}. A watcher is a set that has given way
--- and keeps nobody waiting, but is told of releases. Older clients take it for the last in the queue.
+-- and keeps nobody waiting, but is told of releases.
 --
 -- An agent stands for all waiters of one Locker in a queue. k is the number of slots, and 0 for a
--- lock. Older clients have no agents. A Locker with waiters subscribes to a channel that is named
+-- lock. An entry may outlive its agent. A Locker with waiters subscribes to a channel that is named
 -- after its ID.
 --
 -- Constant numbers are passed to Redis as text, because Redis is slow to turn a Lua number into text.
@@ -76,8 +76,8 @@ local function slot_count_of(entry)
   return tonumber(string.match(entry, '^[^:#]*#(%d+)') or '')
 end
 
--- can_use returns true if the waiter with this entry can use a slot. Older clients do not always state
--- their number of slots, but it is never above 100. A lock counts as slot 0.
+-- can_use returns true if the waiter with this entry can use a slot. An entry that states no
+-- number of slots can use the first 100. A lock counts as slot 0.
 local function can_use(entry, slot)
   return (slot_count_of(entry) or 100) > slot
 end

@@ -13,8 +13,8 @@ local follow_key = namespace .. '${follow_key}'
 --   replicas  the number of replicas that the master expects
 --   lag       the longest time for which any client may keep using the master after its replicas have left
 --
--- The record takes the place of the identity record, as identity|replicas|lag. Older clients read and write
--- it too, with a longer lag. identity may be a pattern.
+-- The record takes the place of the identity record, as identity|replicas|lag. Format 2 has a
+-- longer lag there. identity may be a pattern.
 local function read_sentinel_record(identity)
   local replicas, lag = string.match(redis.call('GET', identity_key) or '', '^' .. identity .. '|(%d+)|(%d+)$')
   return replicas and {replicas = replicas + 0, lag = lag + 0}
@@ -306,7 +306,7 @@ local function check_replicas(epoch)
     write_sentinel_record(epoch.identity, sentinel)
   end
 
-  -- Older clients set followed_at on any master with attached replicas, including those that await their copy.
+  -- Format 3 has followed_at on any master with attached replicas, including those that await their copy.
   local may_be_in_contact = sentinel.replicas == 0 or count.online >= needed
   if is_followed then
     return nil

@@ -6,7 +6,7 @@
 --     semaphore would otherwise lose all before the agent lapses. Lower limits would slow healthy Lockers down.
 --
 -- The count of unconfirmed permits is stored in the fraction of the agent's score. So it is removed with the
--- agent, and every poll resets it, even that of an older client. It is also reset when the Locker hands a permit
+-- agent, and every poll resets it. It is also reset when the Locker hands a permit
 -- over, so that a busy Locker need not wait for its next poll.
 
 -- count_unit is a power of two, which a score with a time in ms still stores exactly.

@@ -74,7 +74,7 @@ local function add_vacancies(vacancies, family, from, to)
   return #keys - held
 end
 
--- sweep finds the slots that have expired, or that older clients have released. It starts at slot 0,
+-- sweep finds the slots that have expired, or that were deleted by hand. It starts at slot 0,
 -- so that all nodes list the same slots. The more held slots it has passed, the more free ones it
 -- collects, so that the cost per free slot does not grow with the size of the semaphore.
 local function sweep(vacancies, family, slots)
