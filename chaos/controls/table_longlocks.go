@@ -27,7 +27,7 @@ var longLockControls = []Control{
 		Breaks: "a node that grants a lock whose TTL exceeds the MaxTTL records it in its list of long locks",
 		By:     check.DoubleGrant,
 		Edits: []Edit{
-			replace("internal/redis/wire/lua/guard/guard.lua", "epoch.floor, epoch.max_ttl", "epoch.floor, math.huge"),
+			replace("internal/redis/wire/lua/vote/guard.lua", "epoch.floor, epoch.max_ttl", "epoch.floor, math.huge"),
 		},
 	},
 	{
