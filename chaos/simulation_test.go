@@ -134,7 +134,7 @@ func (c *coverage) assertMismatchedRepliesCovered(t *testing.T, plans int) {
 	c.assertEachOccurredAtLeast(t, 10*(plans/100), "reply repeated", "reply dropped", "read from a shifted connection", "replies swapped",
 		"results swapped in a list", "stale reply", "stale reply of another node")
 	frequent := []string{
-		"acquire", "acquire of all", "extend", "release", "fence", "poll", "pass", "info server", "admit", "watch", "mark", "survey", "settle",
+		"acquire", "acquire of all", "extend", "release", "fence", "poll", "handoff", "info server", "admit", "watch", "mark", "survey", "catch-up",
 	}
 	for _, command := range frequent {
 		c.assertEachOccurredAtLeast(t, plans/100, "wrong reply to "+command)
@@ -173,7 +173,7 @@ func TestSim(t *testing.T) {
 		Shared: 100 * hundreds, Permits: 100 * hundreds, InSets: 100 * hundreds, Together: 20 * hundreds, Outlasted: hundreds / 2,
 	})
 	c.assertEachOccurredAtLeast(t, 20*hundreds, "executed late", "executed twice", "lost", "sent with their source", "repaired",
-		"passed on", "votes withheld", "node settled", "token written back")
+		"handed off", "votes withheld", "node settled", "token written back")
 	c.assertEachOccurredAtLeast(t, 10*n, "written behind an unanswered batch")
 	c.assertEachOccurredAtLeast(t, hundreds, "followed a missing script", "followed on a broken connection", "followed on a silent connection")
 	c.assertEachOccurredAtLeast(t, hundreds/2, "locks left to expire by Close")

@@ -69,7 +69,7 @@ var tokenControls = []Control{
 		},
 	},
 	{
-		Name:   "settled alone",
+		Name:   "caught up alone",
 		Breaks: "a client completes a node's recovery only if it can reach a majority of the nodes",
 		By:     check.TokenRepeated,
 		Edits: []Edit{

@@ -216,7 +216,7 @@ func (n *network) close() {
 	for _, m := range n.masters {
 		n.seen["sent with their source"] += m.server.Stats.Unknown
 		n.seen["repaired"] += m.server.Stats.Repaired
-		n.seen["passed on"] += m.server.Stats.Handoffs
+		n.seen["handed off"] += m.server.Stats.Handoffs
 		n.seen["votes withheld"] += m.server.Stats.Quarantine
 	}
 }

@@ -51,8 +51,7 @@ const (
 	OpCount = int(iota)
 )
 
-// opNames maps each operation to its name in error messages. "pass" and "settle" are the public names of the handoff
-// and the catch-up.
+// opNames maps each operation to its name in error messages.
 var opNames = [OpCount]string{
 	OpAcquire:            "acquire",
 	OpAcquireAll:         "acquire of all",
@@ -66,13 +65,13 @@ var opNames = [OpCount]string{
 	OpForce:              "force",
 	OpScan:               "scan",
 	OpPoll:               "poll",
-	OpHandoff:            "pass",
+	OpHandoff:            "handoff",
 	OpCheckHolder:        "check of the holder",
 	OpSlots:              "look at permits",
 	OpEcho:               "echo",
 	OpRelay:              "relay of a release",
 	OpMark:               "mark",
-	OpCatchUp:            "settle",
+	OpCatchUp:            "catch-up",
 	OpSurvey:             "survey",
 	OpVouch:              "vouch",
 	OpSetMaxTTL:          "change of MaxTTL",

@@ -116,7 +116,7 @@ func TestWhichRequestsSetAndWhichRemoveAValue(t *testing.T) {
 		}
 	}
 	require.Equal(t, "setting", fmt.Sprint(setting), "[acquire acquire of all resume]")
-	require.Equal(t, "removing", fmt.Sprint(removing), "[release expire pass]")
+	require.Equal(t, "removing", fmt.Sprint(removing), "[release expire handoff]")
 	require.Equal(t, "a repair sets", MaySetKey(new(Extend{Repair: true}.Request())), true)
 }
 

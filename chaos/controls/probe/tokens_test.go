@@ -100,7 +100,7 @@ var tokenSchedules = schedules{
 		b.MustLock(plain)
 	},
 	// A clock was ten minutes ahead when the fleet was set up, so all tokens are ten minutes ahead.
-	"settled alone": func(f *fixture) {
+	"caught up alone": func(f *fixture) {
 		a, b, c := f.newThreeClients()
 		f.shiftEpoch(epochTokenFloor, (10 * time.Minute).Microseconds(), allNodes...)
 		for range 3 {

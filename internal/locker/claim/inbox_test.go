@@ -34,7 +34,7 @@ func (f *fixture) publish(i int, kind protocol.MessageKind, key string, c *claim
 	f.nodes[i].publish(protocol.Message{Kind: kind, Key: key, Value: c.Value()})
 }
 
-// The claim is for the key x. If no claim consumes a message, the Locker must pass the announced lock on with a
+// The claim is for the key x. If no claim consumes a message, the Locker must give the announced lock up with a
 // release or a poll. Otherwise the lock would stay unused.
 //
 // Sent requests are listed as "node 0 | node 1 | ...", with "-" for none.

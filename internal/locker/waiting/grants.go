@@ -72,9 +72,9 @@ type trackedGrant struct {
 	Grant
 	// addressee is the queue entry that the releasing holder handed the key to.
 	addressee *queueEntry
-	// settled is true once the key has been given to a call, released or passed on. That happens only once.
+	// settled is true once the key has been given to a call, released or handed off again. That happens only once.
 	settled bool
-	// returnedAt is when the key was released or passed on because no call took it. It is zero for any other key.
+	// returnedAt is when the key was released or handed off again because no call took it. It is zero for any other key.
 	returnedAt time.Time
 	// mayBeDeleted is true if a ForceUnlock may have deleted the key since the handoff. The recipient must then replace
 	// the value, which fails if the key is gone.
@@ -236,7 +236,7 @@ func (g *trackedGrant) countNewestMessages(majority int) {
 }
 
 // deliverOrReturnGrant gives a handed-off key to a waiting call. If no call should get the key, or too few nodes
-// have it, the key is released or passed on instead.
+// have it, the key is released or handed off again instead.
 //
 // A node whose message is missing still counts toward the majority if a poll has found the value there. Such a
 // node never counts toward UsableUnchanged. The call then asks the nodes to replace the value, which is safe
@@ -328,8 +328,8 @@ func (a *agent) returnGrant(grant *trackedGrant) {
 	a.markGrantSettledAndStopTracking(grant)
 	grant.returnedAt = a.now()
 
-	// A key is not passed on while a local call tries to acquire the key. The key would come back for the
-	// next local entry, and be passed on again, without end.
+	// A key is not handed off again while a local call tries to acquire the key. The key would come back for the
+	// next local entry, and be handed off again, without end.
 	slot, _ := a.topic.slotOf(grant.Key)
 	handOff := grant.messageCount() >= a.machine.majority() && !a.isAttemptingSlot(slot)
 	returned := Return{Topic: a.topic, Grant: &grant.Grant, HandOff: handOff}

@@ -61,8 +61,8 @@ func (a *agent) handoffsMayOverlap() bool {
 // first accepts no handoff.
 //
 // Always picking the very first would be wrong. All agents act on views that are a few round trips old, so they would
-// all send their permits to the same Locker, which would soon have to pass them on. Instead one of the waiters that
-// are about to be served is drawn at random. So each Locker gets the share that it would get in exact order.
+// all send their permits to the same Locker, which would soon have to hand them off again. Instead one of the
+// waiters that are about to be served is drawn at random. So each Locker gets the share that it would get in exact order.
 func (a *agent) designateSuccessor(waiters []protocol.QueueEntry) string {
 	if len(waiters) == 0 || !acceptsPermitByHandoff(waiters[0]) {
 		return ""

@@ -24,8 +24,8 @@ end
 `
 
 // watcher is a client that periodically checks a new server. The time that it has watched the server counts towards the
-// first quarantine, as a "head start" (see lua/quarantine/head-start.lua). The server is real, but its scripts see a simulated
-// clock.
+// first quarantine, as a "head start" (see lua/quarantine/head-start.lua). The server is real, but its scripts see a
+// simulated clock.
 type watcher struct {
 	t      *testing.T
 	server redis.UniversalClient

@@ -29,7 +29,7 @@ local function find_rival_fast(queue, locker, page)
   end
 end
 
--- grant_fast tells a waiter's agent that it has the key, and then sets the key. It has the results of pass_fast.
+-- grant_fast tells a waiter's agent that it has the key, and then sets the key. It has the results of handoff_fast.
 local function grant_fast(key, waiter_value, suffix, ttl, now, token, following, rival)
   local metadata_start = string.find(waiter_value, ':', 1, true)
   local value = string.sub(waiter_value, 1, ${stem_length}) .. suffix .. (metadata_start and string.sub(waiter_value, metadata_start) or '')
@@ -46,9 +46,9 @@ local function grant_fast(key, waiter_value, suffix, ttl, now, token, following,
   return 1
 end
 
--- pass_fast returns the script's result, or nil. If the waiter's Locker is not subscribed, it has removed the
+-- handoff_fast returns the script's result, or nil. If the waiter's Locker is not subscribed, it has removed the
 -- entry already and also returns true. The general path must then release the key.
-local function pass_fast(keys, argv, ask_replicas, read_info, read_epoch_fields, find_doubt)
+local function handoff_fast(keys, argv, ask_replicas, read_info, read_epoch_fields, find_doubt)
   local call = redis.call
   local key, queue, named, suffix = keys[1], keys[2], argv[2], argv[8]
   if argv[9] ~= '0' or suffix == '' or argv[7] ~= '' or string.find(key, '${family_suffix}:', 1, true) then
@@ -92,7 +92,7 @@ local function pass_fast(keys, argv, ask_replicas, read_info, read_epoch_fields,
   return grant_fast(key, named_value, suffix, ttl, now, token, following, rival)
 end
 
-local fast_result, waiter_is_unreachable = pass_fast(KEYS, ARGV, ask_replicas, read_info, read_epoch_fields, find_doubt)
+local fast_result, waiter_is_unreachable = handoff_fast(KEYS, ARGV, ask_replicas, read_info, read_epoch_fields, find_doubt)
 if fast_result then
   return fast_result
 end

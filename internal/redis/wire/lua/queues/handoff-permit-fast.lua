@@ -61,8 +61,8 @@ local function permit_token_fast(counters, member, proposal, floor, max_token)
   return proposal
 end
 
--- pass_permit_fast has the results of pass_fast.
-local function pass_permit_fast(keys, argv)
+-- handoff_permit_fast has the results of handoff_fast.
+local function handoff_permit_fast(keys, argv)
   local key, queue, named, suffix, slots = keys[1], keys[2], argv[2], argv[8], argv[9]
   if suffix == '' or string.match(key, ':(%d+)$') + 0 >= slots + 0 then
     return nil
@@ -105,7 +105,7 @@ local function pass_permit_fast(keys, argv)
 end
 
 if ARGV[9] ~= '0' then
-  fast_result, waiter_is_unreachable = pass_permit_fast(KEYS, ARGV)
+  fast_result, waiter_is_unreachable = handoff_permit_fast(KEYS, ARGV)
 end
 if fast_result then
   return fast_result

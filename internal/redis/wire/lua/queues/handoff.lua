@@ -72,7 +72,7 @@ end
 -- find_served_and_rival returns two things for the agent that owns named_entry. The first is the entry that the agent
 -- will serve: its first that accepts a handoff, or nil. The second is the ticket of the first waiter of any other
 -- Locker, or 0. To bound the cost, the search ends 32 entries after that waiter. For a lock it ends at that waiter: the
--- agent may pass the key on, and its later entries must then still be in the queue.
+-- agent may hand the key off again, and its later entries must then still be in the queue.
 local function find_served_and_rival(named_entry)
   local locker, agent_slots = '|' .. locker_of(value_of(named_entry)), slot_count_of(named_entry)
   local served = nil
