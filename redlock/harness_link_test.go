@@ -205,7 +205,7 @@ func (l *link) Send(req protocol.Request, done func(protocol.Reply)) {
 		l.requests = append(l.requests, sentRequest{new(part), time.Now()})
 	}
 	if req.Op == protocol.OpRelease {
-		l.released[req.Value], pause = req.Other, state.releaseBlocksFor
+		l.released[req.Value], pause = req.OldValue, state.releaseBlocksFor
 	}
 	l.mu.Unlock()
 	req.QueueEntries = slices.Clone(req.QueueEntries)
@@ -304,7 +304,7 @@ func (l *link) execute(req protocol.Request, state linkState, timedOut bool, don
 	}
 	l.backend.Send(req, done)
 	if timedOut && released && (req.Op == protocol.OpAcquire || req.Op == protocol.OpResume || req.Repair) {
-		req.Op, req.Other = protocol.OpRelease, other
+		req.Op, req.OldValue = protocol.OpRelease, other
 		l.retryRelease(req, time.Now())
 	}
 }

@@ -89,7 +89,9 @@ func (m *modelServer) Addr() string { return fmt.Sprintf("node%d:6379", m.number
 
 func (m *modelServer) Send(req protocol.Request, done func(protocol.Reply)) {
 	if req.Op == protocol.OpCatchUp {
-		req.TTL = 0 // See modelRules.
+		catchUp := protocol.ParametersOf[protocol.CatchUp](&req)
+		catchUp.MaxTTL = 0 // See modelRules.
+		req = catchUp.Request()
 	}
 	var answers []any
 	m.mu.Lock()
@@ -105,7 +107,7 @@ func (m *modelServer) Send(req protocol.Request, done func(protocol.Reply)) {
 }
 
 func (m *modelServer) bootstrap() {
-	m.Send(protocol.Request{Op: protocol.OpVouch, Other: m.Identity}, func(protocol.Reply) {})
+	m.Send(protocol.Vouch{Identity: m.Identity}.Request(), func(protocol.Reply) {})
 }
 
 // restartEmpty restarts the server without its data.

@@ -74,7 +74,7 @@ func (l *ledger) recordCommand(words []any) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, req := range command.Requests {
-		if old := protocol.ResumeOf(&req).OldValue; req.Op == protocol.OpResume && l.replaced[old].IsZero() {
+		if old := req.OldValue; req.Op == protocol.OpResume && l.replaced[old].IsZero() {
 			l.replaced[old] = time.Now()
 		}
 		setsKey := protocol.MaySetKey(&req) || protocol.IsExtension(req.Op)

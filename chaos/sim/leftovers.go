@@ -12,12 +12,12 @@ import (
 // Other clients do that, so the check for leftover keys cannot always blame the Locker that owns the lock.
 func (b *batch) recordCopies() {
 	for _, req := range b.requestsOf(protocol.OpCopyLongLocks) {
-		for _, lock := range protocol.CopyLongLocksOf(&req).Locks {
+		for _, lock := range protocol.ParametersOf[protocol.CopyLongLocks](&req).Locks {
 			b.conn.master.recordCopy(lock)
 		}
 	}
 	for _, req := range b.requestsOf(protocol.OpCopyPlaceholders) {
-		for _, placeholder := range protocol.CopyPlaceholdersOf(&req).Placeholders {
+		for _, placeholder := range protocol.ParametersOf[protocol.CopyPlaceholders](&req).Placeholders {
 			b.conn.master.recordCopy(placeholder)
 		}
 	}

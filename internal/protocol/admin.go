@@ -21,11 +21,7 @@ type Inspect struct {
 }
 
 func (i Inspect) Request() Request {
-	return Request{Op: OpInspect, Key: i.Key, Held: i.ListsAll, cutsValue: i.CutsValue}
-}
-
-func InspectOf(req *Request) Inspect {
-	return Inspect{Key: req.Key, ListsAll: req.Held, CutsValue: req.cutsValue}
+	return Request{Op: OpInspect, Key: i.Key, ListsAll: i.ListsAll, CutsValue: i.CutsValue}
 }
 
 // Force is a request that takes a lock away from its holders. The vote is Granted if it has deleted anything.
@@ -44,16 +40,6 @@ func (f Force) Request() Request {
 	return req
 }
 
-func ForceOf(req *Request) Force {
-	force := Force{Key: req.Key}
-	for _, entry := range req.All {
-		if entry.Key == req.Key {
-			force.Values = append(force.Values, entry.Value)
-		}
-	}
-	return force
-}
-
 // Scan is a request that lists one page of the keys that hold locks; see [ScanReply].
 type Scan struct {
 	// Pattern is the glob pattern that the keys must match.
@@ -62,13 +48,7 @@ type Scan struct {
 	Cursor string
 }
 
-func (s Scan) Request() Request {
-	return Request{Op: OpScan, Other: s.Pattern, Value: s.Cursor}
-}
-
-func ScanOf(req *Request) Scan {
-	return Scan{Pattern: req.Other, Cursor: req.Value}
-}
+func (s Scan) Request() Request { return Request{Op: OpScan, Parameters: s} }
 
 // Vouch is a request that lets a new node vote immediately, without a quarantine. Unless it is forced, a node refuses
 // if it already has an epoch (a membership record).
@@ -87,13 +67,7 @@ type Vouch struct {
 	Force bool
 }
 
-func (v Vouch) Request() Request {
-	return Request{Op: OpVouch, Other: v.Identity, Token: v.Floor, Value: formatUnlessZero(v.Deadline), TTL: v.MaxTTL, Held: v.Force}
-}
-
-func VouchOf(req *Request) Vouch {
-	return Vouch{Identity: req.Other, Floor: req.Token, Deadline: parseDeadline(req.Value), MaxTTL: req.TTL, Force: req.Held}
-}
+func (v Vouch) Request() Request { return Request{Op: OpVouch, Parameters: v} }
 
 // SetMaxTTL is a request that changes a node's MaxTTL. The reply has the old MaxTTL. A node without an
 // epoch (a membership record) refuses.
@@ -104,10 +78,6 @@ type SetMaxTTL struct {
 
 func (s SetMaxTTL) Request() Request {
 	return Request{Op: OpSetMaxTTL, TTL: s.MaxTTL}
-}
-
-func SetMaxTTLOf(req *Request) SetMaxTTL {
-	return SetMaxTTL{MaxTTL: req.TTL}
 }
 
 // ScanReply is one page of the keys that a Scan has found.
@@ -131,6 +101,13 @@ func (s ScanReply) Reply() Reply {
 // NextPage returns the request that continues a Survey or a Scan after a reply. more is false if
 // the reply was the last page.
 func NextPage(req Request, reply *Reply) (next Request, more bool) {
-	req.Value = reply.Key
+	switch parameters := req.Parameters.(type) {
+	case Survey:
+		parameters.Cursor = reply.Key
+		req.Parameters = parameters
+	case Scan:
+		parameters.Cursor = reply.Key
+		req.Parameters = parameters
+	}
 	return req, reply.State == StateMore
 }

@@ -1,7 +1,6 @@
 package protocol
 
 import (
-	"strconv"
 	"time"
 )
 
@@ -43,36 +42,7 @@ type CatchUp struct {
 	LongLockStep LongLockStep
 }
 
-func (c CatchUp) Request() Request {
-	req := Request{
-		Op:         OpCatchUp,
-		Token:      c.Floor,
-		Other:      strconv.FormatUint(c.SurveyedAt, 10),
-		Next:       formatUnlessZero(uint64(c.SurveyedMaxTTL.Milliseconds())),
-		Live:       c.Grace,
-		TTL:        c.MaxTTL,
-		Quarantine: c.MinQuarantine,
-		Value:      formatUnlessZero(c.ClientUnixMillis),
-	}
-	if c.LongLockTTL != 0 {
-		req.long = &longLockFields{ttl: c.LongLockTTL, step: c.LongLockStep}
-	}
-	return req
-}
-
-func CatchUpOf(req *Request) CatchUp {
-	return CatchUp{
-		Floor:            req.Token,
-		SurveyedAt:       parseUnsigned(req.Other),
-		SurveyedMaxTTL:   time.Duration(parseUnsigned(req.Next)) * time.Millisecond,
-		Grace:            req.Live,
-		MaxTTL:           req.TTL,
-		MinQuarantine:    req.Quarantine,
-		ClientUnixMillis: parseUnsigned(req.Value),
-		LongLockTTL:      req.long.orZero().ttl,
-		LongLockStep:     req.long.orZero().step,
-	}
-}
+func (c CatchUp) Request() Request { return Request{Op: OpCatchUp, Parameters: c} }
 
 // Watch is a request that checks that a node has lost no data since its epoch (its membership record) was
 // written; see [EpochStatus].
@@ -82,13 +52,7 @@ type Watch struct {
 	ExpectEpoch bool
 }
 
-func (w Watch) Request() Request {
-	return Request{Op: OpWatch, Other: formatFlag(w.ExpectEpoch)}
-}
-
-func WatchOf(req *Request) Watch {
-	return Watch{ExpectEpoch: req.Other != ""}
-}
+func (w Watch) Request() Request { return Request{Op: OpWatch, Parameters: w} }
 
 // CheckWrite is a request that changes no lock, but fails if the server would reject an acquisition with an error.
 // The vote is Granted if the node votes.
@@ -118,57 +82,4 @@ type Admit struct {
 	ClientUnixMillis uint64
 }
 
-func (a Admit) Request() Request {
-	return Request{
-		Op:         OpAdmit,
-		Other:      formatFlag(a.ExpectEpoch),
-		Suffix:     formatFlag(a.GivesHeadStart),
-		Quarantine: a.MinQuarantine,
-		TTL:        a.LongestTTL,
-		Value:      formatUnlessZero(a.ClientUnixMillis),
-	}
-}
-
-func AdmitOf(req *Request) Admit {
-	return Admit{
-		ExpectEpoch:      req.Other != "",
-		GivesHeadStart:   req.Suffix != "",
-		MinQuarantine:    req.Quarantine,
-		LongestTTL:       req.TTL,
-		ClientUnixMillis: parseUnsigned(req.Value),
-	}
-}
-
-// formatUnlessZero returns a number as text for a field of Request, or the empty string for 0.
-func formatUnlessZero(number uint64) string {
-	if number == 0 {
-		return ""
-	}
-	return strconv.FormatUint(number, 10)
-}
-
-// formatFlag returns a flag as text for a field of Request.
-func formatFlag(set bool) string {
-	if set {
-		return "1"
-	}
-	return ""
-}
-
-// parseUnsigned returns the value of a decimal number, or 0 if the text is none.
-func parseUnsigned(text string) uint64 {
-	if text == "" {
-		return 0 // ParseUint would allocate an error.
-	}
-	number, _ := strconv.ParseUint(text, 10, 64)
-	return number
-}
-
-// parseDeadline reads the deadline of a Vouch. The empty string means no deadline, and gives 0. The text
-// "0" is a deadline in the past, and gives 1 so that the two cases differ.
-func parseDeadline(text string) uint64 {
-	if text == "" {
-		return 0
-	}
-	return max(1, parseUnsigned(text))
-}
+func (a Admit) Request() Request { return Request{Op: OpAdmit, Parameters: a} }

@@ -31,16 +31,6 @@ func (a Acquire) Request() Request {
 	}
 }
 
-func AcquireOf(req *Request) Acquire {
-	return Acquire{
-		Key:           req.Key,
-		Value:         req.Value,
-		TTL:           req.TTL,
-		ProposedToken: req.Token,
-		Standing:      req.Standing,
-	}
-}
-
 // Extend is a request that prolongs the life of Key, if the key holds Value. It never shortens that life.
 type Extend struct {
 	Key   string
@@ -60,26 +50,10 @@ type Extend struct {
 	Placeholder bool
 }
 
-// placeholderPurpose is the field Other of an Extend with Placeholder.
-const placeholderPurpose = "placeholder"
-
 func (e Extend) Request() Request {
-	req := Request{Op: OpExtend, Key: e.Key, Value: e.Value, TTL: e.TTL, Token: e.Token, Repair: e.Repair, Held: e.Check}
-	if e.Placeholder {
-		req.Other = placeholderPurpose
-	}
-	return req
-}
-
-func ExtendOf(req *Request) Extend {
-	return Extend{
-		Key:         req.Key,
-		Value:       req.Value,
-		TTL:         req.TTL,
-		Token:       req.Token,
-		Repair:      req.Repair,
-		Check:       req.Held,
-		Placeholder: req.Other == placeholderPurpose,
+	return Request{
+		Op: OpExtend, Key: e.Key, Value: e.Value, TTL: e.TTL, Token: e.Token,
+		Repair: e.Repair, Check: e.Check, Placeholder: e.Placeholder,
 	}
 }
 
@@ -96,11 +70,7 @@ type Release struct {
 }
 
 func (r Release) Request() Request {
-	return Request{Op: OpRelease, Key: r.Key, Value: r.Value, Other: r.RestoreValue, TTL: r.RepeatFor}
-}
-
-func ReleaseOf(req *Request) Release {
-	return Release{Key: req.Key, Value: req.Value, RestoreValue: req.Other, RepeatFor: req.TTL}
+	return Request{Op: OpRelease, Key: r.Key, Value: r.Value, OldValue: r.RestoreValue, TTL: r.RepeatFor}
 }
 
 // Resume is a request that takes over a lock. It replaces OldValue in the key by Value, and restarts the
@@ -117,17 +87,13 @@ type Resume struct {
 
 func (r Resume) Request() Request {
 	return Request{
-		Op:    OpResume,
-		Key:   r.Key,
-		Value: r.Value,
-		Other: r.OldValue,
-		TTL:   r.TTL,
-		Token: r.ProposedToken,
+		Op:       OpResume,
+		Key:      r.Key,
+		Value:    r.Value,
+		OldValue: r.OldValue,
+		TTL:      r.TTL,
+		Token:    r.ProposedToken,
 	}
-}
-
-func ResumeOf(req *Request) Resume {
-	return Resume{Key: req.Key, Value: req.Value, OldValue: req.Other, TTL: req.TTL, ProposedToken: req.Token}
 }
 
 // Fence is a request that stores a lock's fencing token on a node. If Key holds Value, the node raises the
@@ -143,14 +109,8 @@ func (f Fence) Request() Request {
 	return Request{Op: OpFence, Key: f.Key, Value: f.Value, Token: f.Token}
 }
 
-func FenceOf(req *Request) Fence {
-	return Fence{Key: req.Key, Value: req.Value, Token: req.Token}
-}
-
 // CheckHolder is a request that asks whether a value holds a lock, alone or as one of its readers. The vote is Granted if
 // it does. Otherwise Reply.Holder is the value of the key.
 type CheckHolder struct{ Key, Value string }
 
 func (c CheckHolder) Request() Request { return Request{Op: OpCheckHolder, Key: c.Key, Value: c.Value} }
-
-func CheckHolderOf(req *Request) CheckHolder { return CheckHolder{Key: req.Key, Value: req.Value} }

@@ -1,7 +1,6 @@
 package protocol
 
 import (
-	"strconv"
 	"time"
 
 	"github.com/quorumlock/redlock/quorum"
@@ -51,17 +50,13 @@ const (
 	WaitOutLongLocks LongLockStep = "wait"
 )
 
-// longLockFields has the fields of a Request or Reply that concern long locks. They are behind a pointer because few
-// requests need them, and both structs are copied often.
+// longLockFields has the fields of a Reply that concern long locks. They are behind a pointer because few replies need
+// them, and a Reply is copied often.
 type longLockFields struct {
-	locks       []LongLock
-	step        LongLockStep
-	ttl         time.Duration
-	unlistedTTL time.Duration
-	tombstone   Tombstone
-	pageBytes   int
-	unread      int
-
+	locks           []LongLock
+	unread          int
+	tombstone       Tombstone
+	ttl             time.Duration
 	hasPlaceholders bool
 }
 
@@ -73,23 +68,12 @@ func (f *longLockFields) orZero() longLockFields {
 	return *f
 }
 
-// withTTLs returns the reply with the longest TTLs of a node's unlisted and long locks. The exported field Left gets
-// the longer of the two, so that an application that knows nothing of long locks waits them out. The reply also says whether
-// the node lists placeholders.
-func withTTLs(reply Reply, unlisted, long time.Duration, hasPlaceholders bool) Reply {
-	reply.Left = max(unlisted, long)
-	if long > 0 || hasPlaceholders {
-		reply.long = &longLockFields{ttl: long, unlistedTTL: unlisted, hasPlaceholders: hasPlaceholders}
+// listSummary returns the fields that say what a node lists, or nil if it lists neither long locks nor placeholders.
+func listSummary(longLockTTL time.Duration, hasPlaceholders bool) *longLockFields {
+	if longLockTTL == 0 && !hasPlaceholders {
+		return nil
 	}
-	return reply
-}
-
-// ttlsOf is the reverse of withTTLs.
-func ttlsOf(reply *Reply) (unlisted, long time.Duration, hasPlaceholders bool) {
-	if reply.long == nil {
-		return reply.Left, 0, false
-	}
-	return reply.long.unlistedTTL, reply.long.ttl, reply.long.hasPlaceholders
+	return &longLockFields{ttl: longLockTTL, hasPlaceholders: hasPlaceholders}
 }
 
 // ReadLongLocks is a request that reads one page of a node's list of long locks; see [LongLockPage].
@@ -102,13 +86,7 @@ type ReadLongLocks struct {
 	MaxBytes int
 }
 
-func (r ReadLongLocks) Request() Request {
-	return Request{Op: OpReadLongLocks, Other: r.Cursor, Held: r.Placeholders, long: &longLockFields{pageBytes: r.MaxBytes}}
-}
-
-func ReadLongLocksOf(req *Request) ReadLongLocks {
-	return ReadLongLocks{Cursor: req.Other, Placeholders: req.Held, MaxBytes: req.long.orZero().pageBytes}
-}
+func (r ReadLongLocks) Request() Request { return Request{Op: OpReadLongLocks, Parameters: r} }
 
 // LongLockPage is the reply to a ReadLongLocks.
 type LongLockPage struct {
@@ -152,23 +130,14 @@ type CopyLongLocks struct {
 	Locks []LongLock
 }
 
-func (c CopyLongLocks) Request() Request {
-	return Request{
-		Op:    OpCopyLongLocks,
-		Next:  c.Copier,
-		Live:  c.Turn,
-		Other: strconv.FormatUint(c.SurveyedAt, 10),
-		long:  &longLockFields{locks: c.Locks},
-	}
-}
+func (c CopyLongLocks) Request() Request { return Request{Op: OpCopyLongLocks, Parameters: c} }
 
-func CopyLongLocksOf(req *Request) CopyLongLocks {
-	return CopyLongLocks{
-		Copier:     req.Next,
-		Turn:       req.Live,
-		SurveyedAt: parseUnsigned(req.Other),
-		Locks:      req.long.orZero().locks,
+// LongLocksIn returns the locks of a CopyLongLocks, or the placeholders of a CopyPlaceholders.
+func LongLocksIn(req *Request) []LongLock {
+	if req.Op == OpCopyPlaceholders {
+		return ParametersOf[CopyPlaceholders](req).Placeholders
 	}
+	return ParametersOf[CopyLongLocks](req).Locks
 }
 
 // FindTombstone is a request that asks a node whether it has seen the end of a long lock; see [Tombstone].
@@ -176,10 +145,6 @@ type FindTombstone Entry
 
 func (f FindTombstone) Request() Request {
 	return Request{Op: OpFindTombstone, Key: f.Key, Value: f.Value}
-}
-
-func FindTombstoneOf(req *Request) FindTombstone {
-	return FindTombstone{Key: req.Key, Value: req.Value}
 }
 
 // Tombstone is the reply to a FindTombstone. Its numbers are those of find-tombstones.lua.

@@ -49,10 +49,4 @@ type CopyPlaceholders struct {
 	Placeholders []LongLock
 }
 
-func (c CopyPlaceholders) Request() Request {
-	return Request{Op: OpCopyPlaceholders, Next: c.Copier, Live: c.Turn, long: &longLockFields{locks: c.Placeholders}}
-}
-
-func CopyPlaceholdersOf(req *Request) CopyPlaceholders {
-	return CopyPlaceholders{Copier: req.Next, Turn: req.Live, Placeholders: req.long.orZero().locks}
-}
+func (c CopyPlaceholders) Request() Request { return Request{Op: OpCopyPlaceholders, Parameters: c} }

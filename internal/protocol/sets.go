@@ -18,7 +18,3 @@ type AcquireAll struct {
 func (a AcquireAll) Request() Request {
 	return Request{Op: OpAcquireAll, All: a.Entries, TTL: a.TTL, Token: a.ProposedToken, Standing: a.Standing}
 }
-
-func AcquireAllOf(req *Request) AcquireAll {
-	return AcquireAll{Entries: req.All, TTL: req.TTL, ProposedToken: req.Token, Standing: req.Standing}
-}

@@ -68,9 +68,3 @@ func (p *StallTimeout) End() {
 		p.stopWatchingContext()
 	}
 }
-
-// SetStallTimeout gives a request a StallTimeout, which may be nil.
-func SetStallTimeout(req *Request, p *StallTimeout) { req.stallTimeout = p }
-
-// StallTimeoutOf returns the StallTimeout of a request, or nil if it has none.
-func StallTimeoutOf(req *Request) *StallTimeout { return req.stallTimeout }

@@ -67,7 +67,7 @@ func TestEndedStallTimeoutUnregistersFromItsContext(t *testing.T) {
 
 func TestARequestWithoutStallTimeoutMayNotWait(t *testing.T) {
 	t.Parallel()
-	stallTimeout := StallTimeoutOf(&Request{})
+	stallTimeout := Request{}.StallTimeout
 	require.Equal(t, "Lasts", stallTimeout.Lasts(), false)
 	require.Equal(t, "the request may wait", stallTimeout.NotifyOfEnd(func() {}), false)
 }

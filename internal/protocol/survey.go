@@ -17,13 +17,7 @@ type Survey struct {
 	Cursor string
 }
 
-func (s Survey) Request() Request {
-	return Request{Op: OpSurvey, Other: s.Pattern, Value: s.Cursor}
-}
-
-func SurveyOf(req *Request) Survey {
-	return Survey{Pattern: req.Other, Cursor: req.Value}
-}
+func (s Survey) Request() Request { return Request{Op: OpSurvey, Parameters: s} }
 
 // State is the state of a node as reported by a Survey.
 type State string
@@ -74,6 +68,6 @@ func SurveyReplyOf(reply *Reply) SurveyReply {
 }
 
 func (s SurveyReply) Reply() Reply {
-	reply := Reply{Vote: quorum.Granted, State: s.State, Identity: s.Identity, Now: s.Now, MaxTTL: s.MaxTTL, Key: s.Cursor}
-	return withTTLs(reply, 0, s.LongLockTTL, s.HasPlaceholders)
+	long := listSummary(s.LongLockTTL, s.HasPlaceholders)
+	return Reply{Vote: quorum.Granted, State: s.State, Identity: s.Identity, Now: s.Now, MaxTTL: s.MaxTTL, Key: s.Cursor, long: long}
 }

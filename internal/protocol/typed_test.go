@@ -29,17 +29,6 @@ func withAllFieldsSet[T any]() T {
 	return typed
 }
 
-func assertRequestRoundTrip[T interface{ Request() Request }](t *testing.T, op Op, read func(*Request) T) {
-	t.Helper()
-	var zero T
-	for _, typed := range []T{zero, withAllFieldsSet[T]()} {
-		req := typed.Request()
-		if got := read(&req); req.Op != op || !reflect.DeepEqual(got, typed) {
-			t.Errorf("%#v is encoded as %v and decoded as %#v", typed, req.Op, got)
-		}
-	}
-}
-
 func assertReplyRoundTrip[T interface{ Reply() Reply }](t *testing.T, read func(*Reply) T) {
 	t.Helper()
 	var zero T
@@ -51,30 +40,9 @@ func assertReplyRoundTrip[T interface{ Reply() Reply }](t *testing.T, read func(
 	}
 }
 
-// Converting a typed request or reply to the generic Request or Reply and back must preserve every field.
-func TestTypedRequestsAndRepliesRoundTrip(t *testing.T) {
+// Converting a typed reply to the generic Reply and back must preserve every field.
+func TestTypedRepliesRoundTrip(t *testing.T) {
 	t.Parallel()
-	assertRequestRoundTrip(t, OpAcquire, AcquireOf)
-	assertRequestRoundTrip(t, OpExtend, ExtendOf)
-	assertRequestRoundTrip(t, OpRelease, ReleaseOf)
-	assertRequestRoundTrip(t, OpResume, ResumeOf)
-	assertRequestRoundTrip(t, OpFence, FenceOf)
-	assertRequestRoundTrip(t, OpCatchUp, CatchUpOf)
-	assertRequestRoundTrip(t, OpSurvey, SurveyOf)
-	assertRequestRoundTrip(t, OpVouch, VouchOf)
-	assertRequestRoundTrip(t, OpCheckHolder, CheckHolderOf)
-	assertRequestRoundTrip(t, OpHandoff, HandoffOf)
-	assertRequestRoundTrip(t, OpAcquireAll, AcquireAllOf)
-	assertRequestRoundTrip(t, OpSlots, SlotsOf)
-	assertRequestRoundTrip(t, OpEcho, EchoOf)
-	assertRequestRoundTrip(t, OpRelay, RelayOf)
-	assertRequestRoundTrip(t, OpSetMaxTTL, SetMaxTTLOf)
-	assertRequestRoundTrip(t, OpExpire, ExpireOf)
-	assertRequestRoundTrip(t, OpCopyPlaceholders, CopyPlaceholdersOf)
-	assertRequestRoundTrip(t, OpScan, ScanOf)
-	assertRequestRoundTrip(t, OpPoll, PollOf)
-	assertRequestRoundTrip(t, OpWatch, WatchOf)
-	assertRequestRoundTrip(t, OpAdmit, AdmitOf)
 	assertReplyRoundTrip(t, MarkReplyOf)
 	assertReplyRoundTrip(t, EpochStatusOf)
 	assertReplyRoundTrip(t, SurveyReplyOf)

@@ -120,14 +120,6 @@ func TestWhichRequestsSetAndWhichRemoveAValue(t *testing.T) {
 	require.Equal(t, "a repair sets", MaySetKey(new(Extend{Repair: true}.Request())), true)
 }
 
-// A long lock has a TTL above the MaxTTL. Code that is unaware of long locks reads only Left, and must still wait until
-// they expire.
-func TestMarkReplyLeftCoversLongLocks(t *testing.T) {
-	t.Parallel()
-	require.Equal(t, "left", MarkReply{LongestTTL: time.Second, LongLockTTL: time.Hour}.Reply().Left, time.Hour)
-	require.Equal(t, "left without long locks", MarkReply{LongestTTL: time.Second}.Reply().Left, time.Second)
-}
-
 func TestAReleaseReusesTheArgumentsOfItsAcquire(t *testing.T) {
 	t.Parallel()
 	acquire := Acquire{Key: "k", Value: "v", TTL: time.Second}.Request()

@@ -30,7 +30,7 @@ func (n fullNode) replyTo(req *protocol.Request) protocol.Reply {
 		return failure(nodeerror.ErrWithdrawn)
 	default:
 	}
-	if n.delay > nodeTimeout && !protocol.StallTimeoutOf(req).Lasts() {
+	if n.delay > nodeTimeout && !req.StallTimeout.Lasts() {
 		return failure(nodeerror.ErrTimeout)
 	}
 	return protocol.Reply{Vote: quorum.Refused}

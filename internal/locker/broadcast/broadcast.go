@@ -76,7 +76,7 @@ func (b *Broadcast) Init(g *Group, req protocol.Request, start time.Time, mu *sy
 	b.Request.Decided = b.decided
 	if s := g.Settings; s.StallTimeout > 0 {
 		b.stallTimeout.Limit = min(s.StallTimeout, s.LongestStall(req.TTL))
-		protocol.SetStallTimeout(&b.Request, &b.stallTimeout)
+		b.Request.StallTimeout = &b.stallTimeout
 	}
 	b.mu = mu
 	b.lacksVotes = true
@@ -140,7 +140,7 @@ func (b *Broadcast) StallTimeout() *protocol.StallTimeout { return &b.stallTimeo
 // would otherwise wait for one node after the other.
 func (b *Broadcast) SenderWillWait() {
 	if b.group.Size() == 1 {
-		protocol.AllowDirectSend(&b.Request)
+		b.Request.AllowsDirectSend = true
 	}
 }
 

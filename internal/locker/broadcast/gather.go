@@ -65,7 +65,7 @@ func (g *Group) gatherWith(ctx context.Context, requestFor func(i int) protocol.
 	repliedAt := make([]time.Time, g.Size())
 	for i, n := range g.Nodes {
 		req := requestFor(i)
-		protocol.SetStallTimeout(&req, b.StallTimeout())
+		req.StallTimeout = b.StallTimeout()
 		if req.Op == protocol.OpScan {
 			// A listing needs only a majority. Once a majority has sent its last page, a node that has
 			// fallen behind may drop the Scan, so that it does not delay the caller.

@@ -88,7 +88,7 @@ func TestNodeMayDropAGatherOnlyAfterCancellation(t *testing.T) {
 func pageAfter(req protocol.Request) protocol.Reply {
 	reply := granted
 	reply.Key = "a"
-	if cursor := protocol.ScanOf(&req).Cursor; cursor != "" {
+	if cursor := protocol.ParametersOf[protocol.Scan](&req).Cursor; cursor != "" {
 		reply.Key = cursor + "b"
 	}
 	reply.Keys = []string{reply.Key}
@@ -102,7 +102,7 @@ func pageAfter(req protocol.Request) protocol.Reply {
 func TestGatherPagesJoinsAllPages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		group := groupOf(1, func(_ int, req protocol.Request, done func(protocol.Reply)) {
-			require.Equal(t, "a page waits out a stall", protocol.StallTimeoutOf(&req).Lasts(), true)
+			require.Equal(t, "a page waits out a stall", req.StallTimeout.Lasts(), true)
 			done(pageAfter(req))
 		})
 		tally, err := group.GatherPages(t.Context(), scanRequest)

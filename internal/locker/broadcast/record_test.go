@@ -29,7 +29,7 @@ func TestBroadcastSignals(t *testing.T) {
 		b.TrackCompletion(make(chan struct{}))
 		recordReplies(b, row.replies)
 		require.Equal(t, title+": MajorityVoted", isClosed(requestedEarly), row.majorityVoted)
-		require.Equal(t, title+": the requests wait out a stall", protocol.StallTimeoutOf(&b.Request).Lasts(), !row.majorityVoted)
+		require.Equal(t, title+": the requests wait out a stall", b.Request.StallTimeout.Lasts(), !row.majorityVoted)
 		require.Equal(t, title+": Decided", isClosed(b.Decided()), row.decided)
 		require.Equal(t, title+": the nodes may drop the request", isClosed(b.Request.Decided), row.decided)
 		require.Equal(t, title+": Complete", isClosed(b.Complete()), row.complete)
@@ -103,14 +103,14 @@ func TestStallTimeoutIsLimitedByTheTTLTheSettingAndTheSender(t *testing.T) {
 	limitFor := func(ttl, ofSender time.Duration) time.Duration {
 		b := group.New(protocol.Request{TTL: ttl}, time.Now(), new(sync.Mutex))
 		b.LimitStallTimeout(ofSender)
-		return protocol.StallTimeoutOf(&b.Request).Limit
+		return b.Request.StallTimeout.Limit
 	}
 	require.Equal(t, "a short TTL", limitFor(3*time.Second, time.Hour), time.Second)
 	require.Equal(t, "a long TTL", limitFor(time.Hour, time.Hour), group.Settings.StallTimeout)
 	require.Equal(t, "a sender with a lower limit", limitFor(time.Hour, time.Second), time.Second)
 
 	group.Settings.StallTimeout = 0
-	require.Equal(t, "without a stall timeout", protocol.StallTimeoutOf(&group.NewGather(protocol.Request{}).Request), nil)
+	require.Equal(t, "without a stall timeout", group.NewGather(protocol.Request{}).Request.StallTimeout, nil)
 }
 
 func TestRoundMustEndWithinTheShortestQuarantine(t *testing.T) {
@@ -151,7 +151,7 @@ func TestDirectSendNeedsASingleNodeAndAWaitingSender(t *testing.T) {
 	}{{1, true, true}, {1, false, false}, {2, true, false}, {3, true, false}} {
 		var isDirect bool
 		group := groupOf(row.nodeCount, func(_ int, req protocol.Request, _ func(protocol.Reply)) {
-			isDirect = protocol.AllowsDirectSend(&req)
+			isDirect = req.AllowsDirectSend
 		})
 		b := group.NewGather(protocol.Request{})
 		if row.senderWaits {

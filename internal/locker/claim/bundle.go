@@ -139,7 +139,7 @@ func splitOffSingles(group *broadcast.Group, bids []*Bid) (combined, single []*B
 	}
 	combined = make([]*Bid, 0, len(bids))
 	for _, b := range bids {
-		if !protocol.ExtendOf(&b.Request).Check {
+		if !b.Request.Check {
 			combined = append(combined, b)
 		} else {
 			single = append(single, b)

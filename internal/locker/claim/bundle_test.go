@@ -68,7 +68,7 @@ func TestSplitIntoBundles(t *testing.T) {
 func TestCombinedExtensionHasTheStallTimeoutOfItsShortestTTL(t *testing.T) {
 	bids := extensions(9*time.Second, 6*time.Second, 8*time.Second)
 	combined := newCombinedExtension(bids[0].Claims[0].registry.group, bids, false)
-	if limit := protocol.StallTimeoutOf(&combined.request).Limit; limit != 2*time.Second {
+	if limit := combined.request.StallTimeout.Limit; limit != 2*time.Second {
 		t.Errorf("the request may wait for %v", limit)
 	}
 }

@@ -216,7 +216,7 @@ func (c *Claim) longestTTLLocked() time.Duration { return max(c.ttl(), c.longest
 func (c *Claim) name() string { return c.registry.group.Settings.Keys.Name(c.Key()) }
 
 // replacedValue returns the value that the claim's Resume or Downgrade replaces, or "" for an Acquire.
-func (c *Claim) replacedValue() string { return protocol.ResumeOf(&c.firstRequest).OldValue }
+func (c *Claim) replacedValue() string { return c.firstRequest.OldValue }
 
 // withPreparedArguments returns req with the arguments that were already encoded for the first request. Reusing them
 // saves allocations.

@@ -26,7 +26,7 @@ func newCombinedExtension(group *broadcast.Group, bids []*Bid, repair bool) *com
 	request.Decided = bids[0].bundle.decided
 	// A node answers the bids together, so they lack votes for the same time. The lock with the shortest TTL must learn
 	// of a failure in time to try again.
-	protocol.SetStallTimeout(&request, slices.MinFunc(bids, compareTTLs).StallTimeout())
+	request.StallTimeout = slices.MinFunc(bids, compareTTLs).StallTimeout()
 	return &combinedExtension{group: group, bids: bids, request: request}
 }
 

@@ -91,7 +91,7 @@ func TestWriteBackAsksOnlyNodesThatMayNeedTheToken(t *testing.T) {
 			result := startCall(func() error { return bid.Confirm(f.await) })
 			fence := f.nodes[1].unseen[0]
 			require.Equal(f, "token and TTL", fmt.Sprint(fence.Token, fence.TTL), "9 1m0s")
-			require.Equal(f, "stall timeout since the acquire", protocol.StallTimeoutOf(&fence).Limit+after, 3*time.Second)
+			require.Equal(f, "stall timeout since the acquire", fence.StallTimeout.Limit+after, 3*time.Second)
 			f.assertSent(want)
 			f.answer("GGG.G")
 			require.NoError(f, <-result)

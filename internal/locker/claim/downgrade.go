@@ -36,8 +36,8 @@ func (c *Claim) NewDowngradeLocked(ttl time.Duration, start time.Time) *Bid {
 // NextDowngradeRoundLocked prepares the round that follows this failed one. Send it with SendDowngrade. All rounds count
 // as the claim's first bid, so there must be no tokens or repairs, which depend on the order of bids.
 func (b *Bid) NextDowngradeRoundLocked(ttl time.Duration, start time.Time) *Bid {
-	resume := protocol.ResumeOf(&b.Request)
-	resume.TTL = ttl
+	failed := &b.Request
+	resume := protocol.Resume{Key: failed.Key, Value: failed.Value, OldValue: failed.OldValue, TTL: ttl, ProposedToken: failed.Token}
 	next := b.Claims[0].newDowngradeBidLocked(resume.Request(), start)
 	next.followsFailedRound = true
 	return next

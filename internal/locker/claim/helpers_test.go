@@ -217,7 +217,7 @@ func describe(req protocol.Request) string {
 	switch {
 	case req.Op == protocol.OpExpire:
 		return fmt.Sprint("placeholder ", protocol.ExpireOf(&req).PlaceholderTTL)
-	case req.Op == protocol.OpRelease && protocol.ReleaseOf(&req).RestoreValue != "":
+	case req.Op == protocol.OpRelease && req.OldValue != "":
 		verb = "restore"
 	case req.Repair:
 		verb = "repair"

@@ -54,9 +54,9 @@ func (c *Claim) predecessorReleaseLocked(p predecessor) protocol.Request {
 		req = c.minHold.expireRequest(release)
 	}
 	if p.ttl == 0 {
-		protocol.MarkTTLAsUnknown(&req)
+		req.HasUnknownTTL = true
 	}
-	protocol.MarkValueAsReplaced(&req)
+	req.HasReplacedValue = true
 	return req
 }
 

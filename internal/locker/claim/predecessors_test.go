@@ -37,22 +37,22 @@ func TestEarlierValuesAreReleasedOnlyWithTheLock(t *testing.T) {
 		writer.Release(nil)
 		sent := f.nodes[0].takeRequests()
 		require.Equal(f, "requests while the lock is held", len(sent), 1)
-		require.Equal(f, "repeated after a failover", protocol.HasReplacedValue(&sent[0]), false)
+		require.Equal(f, "repeated after a failover", sent[0].HasReplacedValue, false)
 
 		reader.Release(nil)
 		sent = f.nodes[0].takeRequests()
 		require.Equal(f, "requests", len(sent), 3)
 		for i, value := range []string{detached, writer.Value(), reader.Value()} {
 			require.Equal(f, "value", sent[i].Value, value)
-			require.Equal(f, "marked as replaced", protocol.HasReplacedValue(&sent[i]), value != reader.Value())
-			require.Equal(f, "TTL is unknown", protocol.HasUnknownTTL(&sent[i]), value == detached)
+			require.Equal(f, "marked as replaced", sent[i].HasReplacedValue, value != reader.Value())
+			require.Equal(f, "TTL is unknown", sent[i].HasUnknownTTL, value == detached)
 		}
 	})
 	runWithNodes(t, "during a Downgrade", 1, func(f *fixture) {
 		writer := f.holdOnAllNodes(longTTL)
 		f.beginDowngrade(writer)
 		writer.Release(nil)
-		require.Equal(f, "marked as replaced", protocol.HasReplacedValue(&f.nodes[0].takeRequests()[0]), true)
+		require.Equal(f, "marked as replaced", f.nodes[0].takeRequests()[0].HasReplacedValue, true)
 	})
 }
 

@@ -82,10 +82,10 @@ func (c *Claim) releaseRequestLocked(successor *Successor) protocol.Request {
 func (c *Claim) prepareReleaseLocked(successor *Successor) {
 	req := c.withPreparedArguments(c.releaseRequestLocked(successor))
 	if c.isStored {
-		protocol.MarkTTLAsUnknown(&req)
+		req.HasUnknownTTL = true
 	}
 	if c.mayBeReplaced {
-		protocol.MarkValueAsReplaced(&req)
+		req.HasReplacedValue = true
 	}
 	group := c.registry.group
 	c.releaseBroadcast = group.New(req, group.Clock.Now(), c.mu)
@@ -202,14 +202,14 @@ func (c *Claim) repeatRelease(i int) {
 		return
 	}
 	req := c.releaseBroadcast.Request
-	protocol.ForbidDirectSend(&req)
+	req.AllowsDirectSend = false
 	switch req.Op {
 	case protocol.OpExpire:
 		req = c.repeatedExpireLocked()
 	case protocol.OpHandoff:
 		// The waiter may have had the key and released it already. A second handoff would give out the same value
 		// again, which nobody would release (R6).
-		req = protocol.Release{Key: c.Key(), Value: c.Value(), RepeatFor: protocol.HandoffOf(&req).RepeatFor}.Request()
+		req = protocol.Release{Key: c.Key(), Value: c.Value(), RepeatFor: req.TTL}.Request()
 	}
 	c.mu.Unlock()
 	c.registry.group.Nodes[i].Send(req, func(protocol.Reply) {})

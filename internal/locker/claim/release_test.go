@@ -182,7 +182,7 @@ func TestOnlyAnAwaitedPlainReleaseIsSentDirectly(t *testing.T) {
 			}
 			c.Release(row.successor)
 			req := f.nodes[0].takeRequests()[0]
-			require.Equal(f, "direct", protocol.AllowsDirectSend(&req), row.want)
+			require.Equal(f, "direct", req.AllowsDirectSend, row.want)
 		})
 	}
 	runWithNodes(t, "a repeated release", 1, func(f *fixture) {
@@ -191,17 +191,17 @@ func TestOnlyAnAwaitedPlainReleaseIsSentDirectly(t *testing.T) {
 		c.Release(nil)
 		f.takeSent()
 		f.answer("S")
-		require.Equal(f, "direct", protocol.AllowsDirectSend(&f.nodes[0].takeRequests()[0]), false)
+		require.Equal(f, "direct", f.nodes[0].takeRequests()[0].AllowsDirectSend, false)
 	})
 	runWithNodes(t, "several nodes", 3, func(f *fixture) {
 		c := f.holdOnAllNodes(shortTTL)
 		c.MarkReleaseAsAwaitedLocked()
 		c.Release(nil)
-		require.Equal(f, "direct", protocol.AllowsDirectSend(&f.nodes[0].takeRequests()[0]), false)
+		require.Equal(f, "direct", f.nodes[0].takeRequests()[0].AllowsDirectSend, false)
 	})
 	runWithNodes(t, "a stored value", 1, func(f *fixture) {
 		startCall(func() error { return f.ReleaseStored(f.Context(), "x", "value") })
-		require.Equal(f, "direct", protocol.AllowsDirectSend(&f.nodes[0].takeRequests()[0]), true)
+		require.Equal(f, "direct", f.nodes[0].takeRequests()[0].AllowsDirectSend, true)
 		f.answer("G")
 	})
 }
@@ -220,7 +220,7 @@ func TestCancelledUnlockStopsWaitingForStalledNodes(t *testing.T) {
 		cancel()
 		result := startCall(func() error { return downgrade.Claims[0].AwaitRelease(ctx) })
 		for _, req := range f.nodes[0].takeRequests() {
-			require.Equal(f, "stall timeout", protocol.StallTimeoutOf(&req).Lasts(), false)
+			require.Equal(f, "stall timeout", req.StallTimeout.Lasts(), false)
 		}
 		f.answer("S")
 		f.answer("S")

@@ -68,7 +68,7 @@ func TestVouchRequestIsDerivedFromTheSurvey(t *testing.T) {
 			} else {
 				require.NoError(t, f.Bootstrap(t.Context()))
 			}
-			require.Equal(t, "vouch", protocol.VouchOf(&f.nodes[0].received(protocol.OpVouch)[0]), wanted)
+			require.Equal(t, "vouch", protocol.ParametersOf[protocol.Vouch](&f.nodes[0].received(protocol.OpVouch)[0]), wanted)
 			require.Equal(t, "next proposal", f.tokens.Propose(), wanted.Floor+1)
 		})
 	}
@@ -83,7 +83,7 @@ func TestVouchDeadlineUsesTheFasterClockReading(t *testing.T) {
 			f := newStubFleet(1)
 			f.nodes[0].replyDelays = delays
 			require.NoError(t, f.Bootstrap(t.Context()))
-			vouch := protocol.VouchOf(&f.nodes[0].received(protocol.OpVouch)[0])
+			vouch := protocol.ParametersOf[protocol.Vouch](&f.nodes[0].received(protocol.OpVouch)[0])
 			require.Equal(t, "deadline", vouch.Deadline, microsFromNow(1500*time.Millisecond-quick))
 		})
 	}
@@ -101,7 +101,7 @@ func TestClockStepBackDoesNotExtendVouchDeadline(t *testing.T) {
 			}
 		}
 		require.NoError(t, f.Bootstrap(t.Context()))
-		vouch := protocol.VouchOf(&f.nodes[0].received(protocol.OpVouch)[0])
+		vouch := protocol.ParametersOf[protocol.Vouch](&f.nodes[0].received(protocol.OpVouch)[0])
 		require.Equal(t, "deadline", vouch.Deadline, microsFromNow(1500*time.Millisecond-time.Hour))
 	})
 }
@@ -211,7 +211,7 @@ func TestForceBootstrapKeepsTheHighestCounterAndTheLongestMaxTTL(t *testing.T) {
 		require.Equal(t, "Vouch requests in the group that votes", voting.countReceived(protocol.OpVouch), 0)
 		require.Equal(t, "Vouch requests in the other", waiting.countReceived(protocol.OpVouch), 3)
 		require.Equal(t, "lists read", waiting.countReceived(protocol.OpReadLongLocks), 1)
-		vouch := protocol.VouchOf(&waiting.nodes[0].received(protocol.OpVouch)[0])
+		vouch := protocol.ParametersOf[protocol.Vouch](&waiting.nodes[0].received(protocol.OpVouch)[0])
 		require.Equal(t, "floor", vouch.Floor, microsFromNow(time.Hour+maxTokenLeadOverClock))
 		require.Equal(t, "MaxTTL", vouch.MaxTTL, time.Minute)
 		requireErrorIsAndContains(t, ForceBootstrap(t.Context(), voting.Admin, waiting.Admin), errs.ErrConfig, "all nodes are already voting")

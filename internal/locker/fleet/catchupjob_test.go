@@ -105,7 +105,7 @@ func TestCatchUpDerivesItsRequestFromOtherNodes(t *testing.T) {
 				wanted.Grace = extraWaitIfTooFewVoters
 			}
 			require.Equal(t, "catch-up requests", f.countReceived(protocol.OpCatchUp), 1)
-			require.Equal(t, "request", protocol.CatchUpOf(&f.nodes[0].received(protocol.OpCatchUp)[0]), wanted)
+			require.Equal(t, "request", protocol.ParametersOf[protocol.CatchUp](&f.nodes[0].received(protocol.OpCatchUp)[0]), wanted)
 			require.Equal(t, "next proposal", f.tokens.Propose(), wanted.Floor+1)
 			require.Equal(t, "events", len(f.events), 1)
 			e := f.events[0]
@@ -245,7 +245,7 @@ func TestPersistentWaitForLongLocksIsExplainedOnce(t *testing.T) {
 			f.nodes[1].addLongLock("k", time.Hour)
 			f.beforeReply = func(n *stubNode, req protocol.Request) {
 				n.replyByOp[protocol.OpCatchUp] = granted
-				if protocol.CatchUpOf(&req).LongLockStep == protocol.WaitOutLongLocks {
+				if req.Op == protocol.OpCatchUp && protocol.ParametersOf[protocol.CatchUp](&req).LongLockStep == protocol.WaitOutLongLocks {
 					n.replyByOp[protocol.OpCatchUp] = refused
 				}
 			}

@@ -107,7 +107,7 @@ func (n *modelNode) beforePage(number int, f func()) {
 // beforeCopy calls f once, with the first request that brings the node a lock, before the node executes it.
 func (n *modelNode) beforeCopy(f func(copyRequest protocol.Request)) {
 	n.before = func(req protocol.Request) {
-		if req.Op == protocol.OpCopyLongLocks && len(protocol.CopyLongLocksOf(&req).Locks) > 0 {
+		if req.Op == protocol.OpCopyLongLocks && len(protocol.ParametersOf[protocol.CopyLongLocks](&req).Locks) > 0 {
 			n.before = nil
 			f(req)
 		}

@@ -72,7 +72,7 @@ func (a *Admin) readPage(i int, read protocol.ReadLongLocks) (protocol.LongLockP
 // timeout, because one late page would otherwise cost the whole copy, and a single lock may be too large for the node
 // timeout.
 func (a *Admin) askAboutLongLocks(i int, req protocol.Request) (protocol.Reply, error) {
-	protocol.SetStallTimeout(&req, &protocol.StallTimeout{Limit: a.group.Settings.StallTimeout})
+	req.StallTimeout = &protocol.StallTimeout{Limit: a.group.Settings.StallTimeout}
 	reply := a.askNode(i, req)
 	if reply.Vote != quorum.Unknown {
 		return reply, nil

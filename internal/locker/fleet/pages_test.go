@@ -19,7 +19,7 @@ import (
 // copiedPages returns the locks in each request that has set or pruned some on the node.
 func copiedPages(n *stubNode) (pages [][]protocol.LongLock) {
 	for _, req := range n.received(protocol.OpCopyLongLocks) {
-		if locks := protocol.CopyLongLocksOf(&req).Locks; len(locks) > 0 {
+		if locks := protocol.ParametersOf[protocol.CopyLongLocks](&req).Locks; len(locks) > 0 {
 			pages = append(pages, locks)
 		}
 	}
@@ -65,8 +65,8 @@ func TestCopyUsesLongestRemainingTTLAndFewRequests(t *testing.T) {
 		require.Equal(t, "tombstone lookups", f.countReceived(protocol.OpFindTombstone), 0)
 		copies := f.nodes[0].received(protocol.OpCopyLongLocks)
 		require.Equal(t, "requests to take the turn, to copy, and to end the turn", len(copies), 3)
-		require.Equal(t, "the turn at the end", protocol.CopyLongLocksOf(&copies[2]).Turn, 0)
-		catchUp := protocol.CatchUpOf(&f.nodes[0].received(protocol.OpCatchUp)[1])
+		require.Equal(t, "the turn at the end", protocol.ParametersOf[protocol.CopyLongLocks](&copies[2]).Turn, 0)
+		catchUp := protocol.ParametersOf[protocol.CatchUp](&f.nodes[0].received(protocol.OpCatchUp)[1])
 		require.Equal(t, "the MaxTTL that is expected after the probe", catchUp.SurveyedMaxTTL, quarantine)
 	})
 }
@@ -85,7 +85,7 @@ func TestMissedReleasesAreLookedUpOncePerRestart(t *testing.T) {
 		}
 		require.Equal(t, "readings of its list", len(target.received(protocol.OpReadLongLocks)), 2)
 		copies := target.received(protocol.OpCopyLongLocks)
-		require.Equal(t, "the turn at the end", protocol.CopyLongLocksOf(&copies[len(copies)-1]).Turn, 0)
+		require.Equal(t, "the turn at the end", protocol.ParametersOf[protocol.CopyLongLocks](&copies[len(copies)-1]).Turn, 0)
 	})
 }
 
@@ -102,7 +102,8 @@ func TestCopyIsRetriedAfterAnyLostRequest(t *testing.T) {
 				if req.Op == protocol.OpReadLongLocks || req.Op == protocol.OpFindTombstone {
 					time.Sleep(2 * f.group.Settings.NodeTimeout)
 				}
-				if req.Op != protocol.OpReadLongLocks && protocol.CopyLongLocksOf(&req).Turn == 0 {
+				copyLocks, _ := req.Parameters.(protocol.CopyLongLocks)
+				if req.Op != protocol.OpReadLongLocks && copyLocks.Turn == 0 {
 					return
 				}
 				count++
@@ -114,7 +115,7 @@ func TestCopyIsRetriedAfterAnyLostRequest(t *testing.T) {
 			_, retry := f.sendCatchUp(0, plan)
 			isLast = f.lostRequest == 0
 			require.Equal(t, "retry", retry, !isLast)
-			catchUp := protocol.CatchUpOf(&f.nodes[0].received(protocol.OpCatchUp)[1])
+			catchUp := protocol.ParametersOf[protocol.CatchUp](&f.nodes[0].received(protocol.OpCatchUp)[1])
 			require.Equal(t, "the copy counts as complete", catchUp.LongLockStep == protocol.LongLocksDone, isLast)
 		})
 	}
@@ -149,8 +150,8 @@ func TestReadThatFallsBehindAsksForFullPages(t *testing.T) {
 		plan, _ := f.planCatchUp(0)
 		_ = f.newCopyJob(0, plan).run()
 		reads := source.received(protocol.OpReadLongLocks)
-		require.Equal(t, "the size within the initial list", protocol.ReadLongLocksOf(&reads[1]).MaxBytes, firstPageBytes)
-		require.Equal(t, "the size beyond it", protocol.ReadLongLocksOf(&reads[3]).MaxBytes, protocol.LongLockPageBytes)
+		require.Equal(t, "the size within the initial list", protocol.ParametersOf[protocol.ReadLongLocks](&reads[1]).MaxBytes, firstPageBytes)
+		require.Equal(t, "the size beyond it", protocol.ParametersOf[protocol.ReadLongLocks](&reads[3]).MaxBytes, protocol.LongLockPageBytes)
 	})
 }
 

@@ -104,8 +104,8 @@ func TestRetryOfACopyAsksForSmallerPages(t *testing.T) {
 		<-f.CatchUp(0)
 		<-f.CatchUp(0)
 		reads := source.received(protocol.OpReadLongLocks)
-		require.Equal(t, "the first size", protocol.ReadLongLocksOf(&reads[0]).MaxBytes, protocol.LongLockPageBytes)
-		require.Equal(t, "the second size", protocol.ReadLongLocksOf(&reads[1]).MaxBytes, protocol.LongLockPageBytes/2)
+		require.Equal(t, "the first size", protocol.ParametersOf[protocol.ReadLongLocks](&reads[0]).MaxBytes, protocol.LongLockPageBytes)
+		require.Equal(t, "the second size", protocol.ParametersOf[protocol.ReadLongLocks](&reads[1]).MaxBytes, protocol.LongLockPageBytes/2)
 		require.Equal(t, "the first size of a write", f.pageSizerFor(0, protocol.OpCopyLongLocks).maxBytes(), firstPageBytes)
 	})
 }
@@ -125,7 +125,7 @@ func TestOnlyAClientThatMissedTheQuarantineBeginsWithFullPages(t *testing.T) {
 			f.nodes[1].addLongLock("k", time.Hour)
 			<-f.CatchUp(0)
 			reads := f.nodes[1].received(protocol.OpReadLongLocks)
-			require.Equal(t, "the first size", protocol.ReadLongLocksOf(&reads[0]).MaxBytes, c.wantBytes)
+			require.Equal(t, "the first size", protocol.ParametersOf[protocol.ReadLongLocks](&reads[0]).MaxBytes, c.wantBytes)
 		})
 	}
 }

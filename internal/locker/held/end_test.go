@@ -215,7 +215,7 @@ func TestOnlyUnlockSendsItsReleaseDirectly(t *testing.T) {
 	} {
 		runWithLocker(t, title, func(f *fixture) {
 			row.end(f, f.mustLock("x"))
-			require.Equal(f, "direct", protocol.AllowsDirectSend(&f.requests(isRelease)[0].Request), row.want)
+			require.Equal(f, "direct", f.requests(isRelease)[0].AllowsDirectSend, row.want)
 		})
 	}
 }

@@ -7,7 +7,6 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/claim"
 	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/internal/locker/settings"
-	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/quorum"
 )
 
@@ -196,7 +195,7 @@ func (l *Lock) recordExtensionLocked(bid *claim.Bid) quorum.Outcome {
 	if !isShortRenewal {
 		l.loss.failedBid = nil
 	}
-	if protocol.ExtendOf(&bid.Request).Check {
+	if bid.Request.Check {
 		// Another extension may be shorter than the validity, and then says nothing about the rest.
 		l.renewal.confirmCheckLocked()
 	}

@@ -68,7 +68,7 @@ func (p replyPolicy) exceptFor(matches func(protocol.Request) bool, other replyP
 }
 
 func isCheck(req protocol.Request) bool {
-	return req.Op == protocol.OpExtend && protocol.ExtendOf(&req).Check
+	return req.Op == protocol.OpExtend && req.Check
 }
 func isRenewal(req protocol.Request) bool      { return req.Op == protocol.OpExtend && !isCheck(req) }
 func isLongRenewal(req protocol.Request) bool  { return isRenewal(req) && req.TTL > shortTTL }

@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/redlock"
 )
@@ -57,7 +56,7 @@ func TestLateExtendLeavesHalfOfTheValidityForAnotherAttempt(t *testing.T) {
 		lock := f.mustLock("x", redlock.Lease(shortTTL))
 		f.sleepUntil(7998 * ms)
 		require.NoError(f, lock.Extend(f.Context()))
-		require.Equal(f, "stall timeout", protocol.StallTimeoutOf(&f.requests(isRenewal)[0].Request).Limit, time.Second)
+		require.Equal(f, "stall timeout", f.requests(isRenewal)[0].StallTimeout.Limit, time.Second)
 	})
 	runWithLocker(t, "the pauses between attempts shrink", func(f *fixture) {
 		lock := f.mustLock("x", redlock.Lease(shortTTL))

@@ -98,7 +98,7 @@ func (c *caller) adopt(g *Grant) {
 	if !g.UsableUnchanged || c.w.now.Sub(g.ValidFrom) > c.TTL/4 {
 		c.replaced = g
 		e := protocol.Entry{Key: g.Key, Value: c.newValue()}
-		c.bid([]protocol.Entry{e}, protocol.Request{Op: protocol.OpResume, Key: e.Key, Value: e.Value, Other: g.Value})
+		c.bid([]protocol.Entry{e}, protocol.Request{Op: protocol.OpResume, Key: e.Key, Value: e.Value, OldValue: g.Value})
 		return
 	}
 	c.entries = []protocol.Entry{{Key: g.Key, Value: g.Value}}

@@ -43,7 +43,7 @@ func TestDirectSendRequiresIdleConnectedNode(t *testing.T) {
 				f.run(line)
 			}
 			req := f.parseRequest(splitWords("fence k mine"))
-			protocol.AllowDirectSend(&req)
+			req.AllowsDirectSend = true
 			f.Send(req, nil)
 			f.t.Log(c.lines)
 			require.Equal(f.t, "the caller has waited", time.Since(f.startTime) > 0, c.isDirect)
@@ -63,7 +63,7 @@ func TestCallerDoesNotWaitForAHandshakeWhenTheAddressHasMoved(t *testing.T) {
 		require.Equal(f.t, "the claim is rejected as a duplicate", errors.Is(err, nodeerror.ErrDuplicate), true)
 		synctest.Wait()
 		req := f.parseRequest(splitWords("extend k mine"))
-		protocol.AllowDirectSend(&req)
+		req.AllowsDirectSend = true
 		f.Send(req, nil)
 		require.Equal(f.t, "the wait of the caller", time.Since(f.startTime), 0)
 	})

@@ -130,7 +130,7 @@ func (d *deadlines) stallTimeoutOf(c *call) *protocol.StallTimeout {
 	if !d.waitsOutStalls() {
 		return nil
 	}
-	return protocol.StallTimeoutOf(c.req)
+	return c.req.StallTimeout
 }
 
 // withoutStallTimeout returns when a call that was queued at the given time is overdue, unless it has a StallTimeout.

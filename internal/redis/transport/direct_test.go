@@ -38,7 +38,7 @@ func (f *nodeFixture) newDirectSendNode(settings, delay string) *nodeFixture {
 // send, the caller performs the round trip instead of a worker.
 func (f *nodeFixture) sendAndRequireBlockedFor(line string, wantBlocked time.Duration) <-chan protocol.Reply {
 	req := f.parseRequest(splitWords(line))
-	protocol.AllowDirectSend(&req)
+	req.AllowsDirectSend = true
 	replied := make(chan protocol.Reply, 1)
 	began := time.Now()
 	f.Send(req, func(reply protocol.Reply) { replied <- reply })
@@ -134,7 +134,7 @@ func TestBatchFollowsADirectSend(t *testing.T) {
 	runSimulated(t, func(f *nodeFixture) {
 		f = f.newDirectSendNode("", "2ms" /* one-way delay */)
 		acquire := f.parseRequest(splitWords("acquire k mine"))
-		protocol.AllowDirectSend(&acquire)
+		acquire.AllowsDirectSend = true
 		blocked := make(chan time.Duration, 1)
 		go func() {
 			began := time.Now()

@@ -138,7 +138,7 @@ func TestNewEpochAtAHandshakeIsLeftToThePeriodicCheck(t *testing.T) {
 			bootstrap(f)
 			require.Equal(f.t, "the MaxTTL is that of the bootstrap", f.MaxTTL() == time.Hour, result == 1)
 			f.run("sleep 1500ms")
-			require.Equal(f.t, "ExpectEpoch", protocol.WatchOf(&f.takeEvents("watch")[0].req).ExpectEpoch, result == 1)
+			require.Equal(f.t, "ExpectEpoch", protocol.ParametersOf[protocol.Watch](&f.takeEvents("watch")[0].req).ExpectEpoch, result == 1)
 			f.requireEventCount("new epoch", newEpochs)
 		})
 	}
@@ -158,14 +158,14 @@ func TestWhenEmptyServerCountsAsDataLoss(t *testing.T) {
 			f.run(line)
 			f.clearEvents()
 			f.run("check -> none")
-			require.Equal(f.t, line, protocol.AdmitOf(&f.takeEvents("admit")[0].req).ExpectEpoch, hasLostData)
+			require.Equal(f.t, line, protocol.ParametersOf[protocol.Admit](&f.takeEvents("admit")[0].req).ExpectEpoch, hasLostData)
 		})
 	}
 	runWithFakes(t, "guard", func(f *fakeFixture) {
 		f.run("2x check -> none")
 		admits := f.takeEvents("admit")
-		require.Equal(f.t, "ExpectEpoch in the first handshake", protocol.AdmitOf(&admits[0].req).ExpectEpoch, false)
-		require.Equal(f.t, "ExpectEpoch once an epoch was seen", protocol.AdmitOf(&admits[1].req).ExpectEpoch, true)
+		require.Equal(f.t, "ExpectEpoch in the first handshake", protocol.ParametersOf[protocol.Admit](&admits[0].req).ExpectEpoch, false)
+		require.Equal(f.t, "ExpectEpoch once an epoch was seen", protocol.ParametersOf[protocol.Admit](&admits[1].req).ExpectEpoch, true)
 	})
 }
 
@@ -180,7 +180,7 @@ func TestTimeWatchedCountsTowardsTheFirstQuarantine(t *testing.T) {
 		admits := f.takeEvents("admit")
 		require.Equal(f.t, "requests", len(admits), 3)
 		for _, event := range admits {
-			require.Equal(f.t, "GivesHeadStart", protocol.AdmitOf(&event.req).GivesHeadStart, true)
+			require.Equal(f.t, "GivesHeadStart", protocol.ParametersOf[protocol.Admit](&event.req).GivesHeadStart, true)
 		}
 		f.run("told -> none")
 	})
@@ -252,10 +252,10 @@ func TestEmptyServerGetsAnEpochOnlyWhenTheMaxTTLIsKnown(t *testing.T) {
 	runWithFakes(t, "guard peer", func(f *fakeFixture) {
 		f.master.stubReplies("admit", noEpoch)
 		f.run("acquire k mine")
-		require.Equal(f.t, "ExpectEpoch before any node has reported", protocol.AdmitOf(&f.takeEvents("admit")[0].req).ExpectEpoch, false)
+		require.Equal(f.t, "ExpectEpoch before any node has reported", protocol.ParametersOf[protocol.Admit](&f.takeEvents("admit")[0].req).ExpectEpoch, false)
 		newFakeFixture(f.testEnv, newFakeServer("second"), "guard peer").connectAndClearEvents()
 		f.run("check -> none")
-		require.Equal(f.t, "after another node has reported", protocol.AdmitOf(&f.takeEvents("admit")[0].req).ExpectEpoch, true)
+		require.Equal(f.t, "after another node has reported", protocol.ParametersOf[protocol.Admit](&f.takeEvents("admit")[0].req).ExpectEpoch, true)
 	})
 }
 
@@ -316,6 +316,6 @@ func TestEmptyNodeThatRejoinsGetsItsQuarantine(t *testing.T) {
 			newFakeFixture(f.testEnv, newFakeServer(runID), "guard peer").connectAndClearEvents()
 		}
 		f.Rejoin(f.t.Context())
-		require.Equal(f.t, "ExpectEpoch", protocol.WatchOf(&f.takeEvents("watch")[0].req).ExpectEpoch, true)
+		require.Equal(f.t, "ExpectEpoch", protocol.ParametersOf[protocol.Watch](&f.takeEvents("watch")[0].req).ExpectEpoch, true)
 	})
 }

@@ -121,21 +121,11 @@ func New(client driver.Client, options nodeapi.Options) *Node {
 	n.socketWrite.progress.L = &n.mu
 	n.deadlineOnlyCtx = driver.WithDeadlineOnly(n.ctx)
 	n.server, n.facts = upstream.New(n.ctx, client, upstreamAdapter{n}, upstream.Options{
-		Mutex:             &n.mu,
-		Goroutines:        &n.goroutines,
-		MaxProbeDelay:     health.MaxProbeDelay,
-		HedgeInterval:     max(n.deadlines.longSilence(), minHedgeInterval),
-		Name:              options.Name,
-		Timeout:           options.Timeout,
-		StallTimeout:      options.StallTimeout,
-		Rules:             options.Rules,
-		Peers:             options.Peers,
-		OnNeedsCatchUp:    options.OnNeedsCatchUp,
-		OnMajorityMissing: options.OnMajorityMissing,
-		OnNewEpoch:        options.OnNewEpoch,
-		OnEvictionPolicy:  options.OnEvictionPolicy,
-		OnReplicas:        options.OnReplicas,
-		OnMiniredis:       options.OnMiniredis,
+		Mutex:         &n.mu,
+		Goroutines:    &n.goroutines,
+		MaxProbeDelay: health.MaxProbeDelay,
+		HedgeInterval: max(n.deadlines.longSilence(), minHedgeInterval),
+		Options:       options,
 	})
 	return n
 }

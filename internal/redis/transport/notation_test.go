@@ -126,77 +126,114 @@ func (f *nodeFixture) parseOptions(words []string, fields map[string]any) (rest 
 
 // parseRequest builds a request from words such as "acquire", "k", "mine" and "ttl=10s".
 func (f *nodeFixture) parseRequest(words []string) protocol.Request {
-	req := protocol.Request{Op: protocol.Op(slices.Index(opNames, words[0])), TTL: time.Minute, Live: time.Minute}
-	switch req.Op {
-	case protocol.OpSlots:
-		req.Slots = 3
-	case protocol.OpSurvey:
-		req = protocol.Survey{Pattern: "*"}.Request()
-	case protocol.OpVouch:
-		req = protocol.Vouch{Identity: f.expand("$id"), Floor: 1, Deadline: uint64(f.evalSum("now+1m"))}.Request()
-	case protocol.OpCopyLongLocks, protocol.OpCopyPlaceholders:
-		req.Next, req.Other = "first", fmt.Sprint(f.evalSum("now"))
-	case protocol.OpCatchUp:
-		now := uint64(f.evalSum("now"))
-		req = protocol.CatchUp{Floor: 1, SurveyedAt: now, ClientUnixMillis: now / 1000}.Request()
-	}
-	var decided, more, placeholder bool
-	var kept, removed, longLockStep string
-	var longLockTTL time.Duration
-	rest := f.parseOptions(words[1:], map[string]any{
-		"ttl": &req.TTL, "live": &req.Live, "quarantine": &req.Quarantine, "repair": &req.Repair, "check": &req.Held, "force": &req.Held,
-		"token": &req.Token, "floor": &req.Token, "next": &req.Next, "had": &req.Next,
-		"old": &req.Other, "pattern": &req.Other, "identity": &req.Other, "surveyed": &req.Other, "known": &req.Other, "notice": &req.Other,
-		"clock": &req.Value, "latest": &req.Value, "decided": &decided, "more": &more,
-		"copier": &req.Next, "turn": &req.Live, "long": &longLockTTL, "step": &longLockStep,
-		"placeholder": &placeholder, "placeholders": &req.Held, "slots": &req.Slots, "from": &req.FirstSlot,
-		"standing": (*string)(&req.Standing), "suffix": &req.Suffix, "wake": &req.Wake, "announce": (*string)(&req.Announce), "keep": &kept, "remove": &removed,
-	})
-	req.QueueEntries = append(f.parseQueueEntries(kept, req.TTL, req.Live), f.parseQueueEntries(removed, req.TTL, 0)...)
-	switch {
-	case int(req.Op) >= len(opNames):
+	op := protocol.Op(slices.Index(opNames, words[0]))
+	if int(op) >= len(opNames) {
 		f.t.Fatalf("%sunknown operation %q", f.failurePrefix, words[0])
-	case !slices.Contains([]protocol.Standing{"", protocol.Newcomer, protocol.Trying, protocol.InTurn}, req.Standing):
-		f.t.Fatalf("%sunknown standing %q", f.failurePrefix, req.Standing)
+	}
+	options := slices.DeleteFunc(slices.Clone(words[1:]), func(word string) bool { return word == "decided" })
+	req, isMaintenance := f.parseMaintenanceRequest(op, options)
+	if !isMaintenance {
+		req = f.parseLockRequest(op, options)
+	}
+	if slices.Contains(words[1:], "decided") {
+		closed := make(chan struct{})
+		close(closed)
+		req.Decided = closed
+	}
+	return req
+}
+
+// parseArguments is parseOptions for a request. It returns the remaining words, which are a key and a value.
+func (f *nodeFixture) parseArguments(words []string, fields map[string]any) (entry protocol.Entry) {
+	rest := f.parseOptions(words, fields)
+	switch {
 	case slices.ContainsFunc(rest, func(word string) bool { return strings.Contains(word, "=") }):
 		f.t.Fatalf("%sunknown option among %q", f.failurePrefix, rest)
 	case len(rest) > 2:
 		f.t.Fatalf("%sunexpected argument %q", f.failurePrefix, rest[2])
-	case req.Op == protocol.OpAcquireAll:
-		for key := range strings.SplitSeq(rest[0], ",") {
-			req.All = append(req.All, protocol.Entry{Key: key, Value: key + "-" + rest[1]})
-		}
-	case more:
-		req.Value = f.cursor
 	case len(rest) > 0:
-		req.Key, req.Value = rest[0], strings.Join(rest[1:], "")
+		entry = protocol.Entry{Key: rest[0], Value: strings.Join(rest[1:], "")}
 	}
-	switch req.Op {
-	case protocol.OpPoll:
-		req.Value = strings.Repeat(req.Value, protocol.LockerIDLength)
+	return entry
+}
+
+// parseMaintenanceRequest parses the operations whose requests have Parameters.
+func (f *nodeFixture) parseMaintenanceRequest(op protocol.Op, words []string) (req protocol.Request, ok bool) {
+	lock := protocol.LongLock{Left: time.Minute}
+	switch op {
+	case protocol.OpSurvey:
+		survey := protocol.Survey{Pattern: "*"}
+		var more bool
+		f.parseArguments(words, map[string]any{"pattern": &survey.Pattern, "more": &more})
+		if more {
+			survey.Cursor = f.cursor
+		}
+		return survey.Request(), true
+	case protocol.OpVouch:
+		vouch := protocol.Vouch{Identity: f.expand("$id"), Floor: 1, Deadline: uint64(f.evalSum("now+1m"))}
+		f.parseArguments(words, map[string]any{
+			"identity": &vouch.Identity, "floor": &vouch.Floor, "latest": &vouch.Deadline, "ttl": &vouch.MaxTTL, "force": &vouch.Force,
+		})
+		return vouch.Request(), true
 	case protocol.OpCatchUp:
-		catchUp := protocol.CatchUpOf(&req)
-		catchUp.LongLockTTL, catchUp.LongLockStep = longLockTTL, protocol.LongLockStep(longLockStep)
-		req = catchUp.Request()
+		now := uint64(f.evalSum("now"))
+		catchUp := protocol.CatchUp{Floor: 1, SurveyedAt: now, ClientUnixMillis: now / 1000}
+		var surveyedMaxTTLMillis int
+		f.parseArguments(words, map[string]any{
+			"floor": &catchUp.Floor, "surveyed": &catchUp.SurveyedAt, "had": &surveyedMaxTTLMillis, "live": &catchUp.Grace,
+			"ttl": &catchUp.MaxTTL, "quarantine": &catchUp.MinQuarantine, "clock": &catchUp.ClientUnixMillis,
+			"long": &catchUp.LongLockTTL, "step": (*string)(&catchUp.LongLockStep),
+		})
+		catchUp.SurveyedMaxTTL = time.Duration(surveyedMaxTTLMillis) * time.Millisecond
+		return catchUp.Request(), true
+	case protocol.OpReadLongLocks:
+		var read protocol.ReadLongLocks
+		f.parseArguments(words, map[string]any{"placeholders": &read.Placeholders})
+		return read.Request(), true
 	case protocol.OpCopyLongLocks:
-		copyLocks := protocol.CopyLongLocksOf(&req)
-		copyLocks.Locks = []protocol.LongLock{{Entry: protocol.Entry{Key: req.Key, Value: req.Value}, Left: req.TTL}}
-		req = copyLocks.Request()
+		copyLocks := protocol.CopyLongLocks{Copier: "first", Turn: time.Minute, SurveyedAt: uint64(f.evalSum("now"))}
+		lock.Entry = f.parseArguments(words, map[string]any{
+			"copier": &copyLocks.Copier, "turn": &copyLocks.Turn, "surveyed": &copyLocks.SurveyedAt, "ttl": &lock.Left,
+		})
+		copyLocks.Locks = []protocol.LongLock{lock}
+		return copyLocks.Request(), true
 	case protocol.OpCopyPlaceholders:
-		copyPlaceholders := protocol.CopyPlaceholdersOf(&req)
-		copyPlaceholders.Placeholders = []protocol.LongLock{{Entry: protocol.Entry{Key: req.Key, Value: req.Value}, Left: req.TTL}}
-		req = copyPlaceholders.Request()
-	case protocol.OpForce:
-		req = protocol.Force{Key: req.Key, Values: strings.Split(req.Value, ",")}.Request()
-	case protocol.OpExtend:
-		extend := protocol.ExtendOf(&req)
-		extend.Placeholder = placeholder
-		req = extend.Request()
+		copyPlaceholders := protocol.CopyPlaceholders{Copier: "first", Turn: time.Minute}
+		lock.Entry = f.parseArguments(words, map[string]any{"copier": &copyPlaceholders.Copier, "ttl": &lock.Left})
+		copyPlaceholders.Placeholders = []protocol.LongLock{lock}
+		return copyPlaceholders.Request(), true
 	}
-	if decided {
-		closed := make(chan struct{})
-		close(closed)
-		req.Decided = closed
+	return protocol.Request{}, false
+}
+
+// parseLockRequest parses all other operations.
+func (f *nodeFixture) parseLockRequest(op protocol.Op, words []string) protocol.Request {
+	req := protocol.Request{Op: op, TTL: time.Minute, Live: time.Minute}
+	if op == protocol.OpSlots {
+		req.Slots = 3
+	}
+	var kept, removed string
+	entry := f.parseArguments(words, map[string]any{
+		"ttl": &req.TTL, "live": &req.Live, "repair": &req.Repair, "check": &req.Check, "placeholder": &req.Placeholder,
+		"token": &req.Token, "next": &req.Next, "old": &req.OldValue, "notice": &req.Overload,
+		"slots": &req.Slots, "from": &req.FirstSlot, "standing": (*string)(&req.Standing), "suffix": &req.Suffix,
+		"wake": &req.Wake, "announce": (*string)(&req.Announce), "keep": &kept, "remove": &removed,
+	})
+	if !slices.Contains([]protocol.Standing{"", protocol.Newcomer, protocol.Trying, protocol.InTurn}, req.Standing) {
+		f.t.Fatalf("%sunknown standing %q", f.failurePrefix, req.Standing)
+	}
+	req.QueueEntries = append(f.parseQueueEntries(kept, req.TTL, req.Live), f.parseQueueEntries(removed, req.TTL, 0)...)
+	switch op {
+	case protocol.OpAcquireAll:
+		for key := range strings.SplitSeq(entry.Key, ",") {
+			req.All = append(req.All, protocol.Entry{Key: key, Value: key + "-" + entry.Value})
+		}
+	case protocol.OpForce:
+		req = protocol.Force{Key: entry.Key, Values: strings.Split(entry.Value, ",")}.Request()
+	case protocol.OpPoll:
+		req.Key, req.Value = entry.Key, strings.Repeat(entry.Value, protocol.LockerIDLength)
+	default:
+		req.Key, req.Value = entry.Key, entry.Value
 	}
 	return req
 }

@@ -35,7 +35,7 @@ func (n *Node) failoverMayUndoLocked(release *protocol.Request) bool {
 	if release.Op == protocol.OpExpire && protocol.ExpireOf(release).PlaceholderTTL > longestShortTTL {
 		return true
 	}
-	return release.TTL > longestShortTTL || protocol.HasUnknownTTL(release)
+	return release.TTL > longestShortTTL || release.HasUnknownTTL
 }
 
 // rememberReleaseLocked keeps a release that the server of the window has confirmed, if a failover may undo it.

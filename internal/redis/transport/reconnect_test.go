@@ -234,7 +234,7 @@ func TestWhichCallsAreSentAfterASlowHandshake(t *testing.T) {
 		runWithFakes(t, "stall=4s", func(f *fakeFixture) {
 			f.master.delayReplies("info stats", 400*time.Millisecond)
 			req := f.parseRequest(splitWords(c.request))
-			protocol.SetStallTimeout(&req, &protocol.StallTimeout{Limit: 2 * nodeTimeout, Context: f.t.Context()})
+			req.StallTimeout = &protocol.StallTimeout{Limit: 2 * nodeTimeout, Context: f.t.Context()}
 			f.requireOutcome(c.request, f.sendSharedAndWait(req), c.result)
 			require.Equal(f.t, "time until the request fails", time.Since(f.startTime), 2*nodeTimeout)
 			f.run("sleep 1s")

@@ -14,7 +14,7 @@ import (
 const maxQueueLengthToRestoreKeys = 8 * maxBatchSize
 
 // Send queues a request and returns. It calls onReply exactly once, possibly before it returns. It blocks
-// only after protocol.AllowDirectSend, and then for at most driver.DirectWait.
+// only if the request allows a direct send, and then for at most driver.DirectWait.
 func (n *Node) Send(req protocol.Request, onReply func(protocol.Reply)) {
 	protocol.EnsurePrepared(&req)
 	var handler protocol.ReplyHandler
@@ -33,7 +33,7 @@ func (n *Node) SendShared(req *protocol.Request, now time.Time, handler protocol
 	c.queuedAt = now
 	c.handler = handler
 	c.nodeIndex = nodeIndex
-	if protocol.AllowsDirectSend(req) {
+	if req.AllowsDirectSend {
 		if conn := n.connForDirectSendLocked(); conn != nil {
 			n.sendDirectly(conn, c)
 			return

@@ -58,7 +58,7 @@ func TestStallLeavesASharedExpireUnchanged(t *testing.T) {
 		f.pauseWithBatchInFlight()
 		expire := protocol.Expire{Key: "k", Value: "mine", RepeatFor: time.Minute, Placeholder: "kept", PlaceholderTTL: time.Second}
 		req := expire.Request()
-		protocol.SetStallTimeout(&req, &protocol.StallTimeout{Limit: time.Second})
+		req.StallTimeout = &protocol.StallTimeout{Limit: time.Second}
 		waitForReply := f.sendShared(req)
 		f.run("sleep 200ms")
 		f.run("continue")
@@ -103,7 +103,7 @@ func TestCallQueuedBehindLongerDeadlineKeepsItsNodeTimeout(t *testing.T) {
 		f = f.newNode("stall=2s")
 		f.pauseWithBatchInFlight()
 		withStallTimeout := f.parseRequest(splitWords("inspect k"))
-		protocol.SetStallTimeout(&withStallTimeout, &protocol.StallTimeout{Limit: time.Second})
+		withStallTimeout.StallTimeout = &protocol.StallTimeout{Limit: time.Second}
 		f.Send(withStallTimeout, func(protocol.Reply) {})
 		f.run("sleep 110ms")
 		began := time.Now()

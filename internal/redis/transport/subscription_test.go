@@ -21,7 +21,7 @@ func (f *fakeFixture) publish(text string) {
 // deliverEcho delivers the node's most recent test message to the subscription.
 func (f *fakeFixture) deliverEcho() {
 	echoes := f.takeEvents("echo")
-	f.publish(protocol.EchoOf(&echoes[len(echoes)-1].req).Text)
+	f.publish(protocol.ParametersOf[protocol.Echo](&echoes[len(echoes)-1].req).Text)
 }
 
 // The delay between failed subscriptions doubles up to 2 s. "subscription" lists the state changes since its last use,

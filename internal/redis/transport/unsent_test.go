@@ -27,7 +27,7 @@ func TestAcquireAbandonedDuringStallReportsWhetherItWasSent(t *testing.T) {
 				}
 				f.run("pause")
 				acquire := f.parseRequest(splitWords("acquire k mine"))
-				protocol.SetStallTimeout(&acquire, &protocol.StallTimeout{Limit: 500 * time.Millisecond})
+				acquire.StallTimeout = &protocol.StallTimeout{Limit: 500 * time.Millisecond}
 				decided := make(chan struct{})
 				acquire.Decided = decided
 				replies := make(chan protocol.Reply, 1)

@@ -149,7 +149,7 @@ func (w *windowStress) send(op protocol.Op, value string) {
 	req := protocol.Request{Op: op, Key: value, Value: value, TTL: time.Minute}
 	req.Repair = op == protocol.OpExtend && w.random.IntN(2) == 0
 	if w.random.IntN(4) == 0 {
-		protocol.AllowDirectSend(&req)
+		req.AllowsDirectSend = true
 	}
 	number := w.requests
 	w.requests++

@@ -4,67 +4,50 @@ package wire
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/quorumlock/redlock/internal/protocol"
 )
 
 func inspectArguments(c *argumentCodec, req *protocol.Request) {
-	inspect := protocol.InspectOf(req)
-	c.boolArgument(&inspect.ListsAll)
-	c.boolArgument(&inspect.CutsValue)
-	if c.decoding {
-		*req = inspect.Request()
-	}
+	c.boolArgument(&req.ListsAll)
+	c.boolArgument(&req.CutsValue)
 }
 
 func forceArguments(c *argumentCodec, req *protocol.Request) {
-	force := protocol.ForceOf(req)
 	if c.decoding {
-		force.Values = make([]string, len(c.commandWords))
+		req.All = slices.Repeat([]protocol.Entry{{Key: req.Key}}, len(c.commandWords))
 	}
-	for i := range force.Values {
-		c.stringArgument(&force.Values[i])
-	}
-	if c.decoding {
-		*req = force.Request()
+	for i := range req.All {
+		c.stringArgument(&req.All[i].Value)
 	}
 }
 
-func scanArguments(c *argumentCodec, req *protocol.Request) {
-	scan := protocol.ScanOf(req)
+func scanArguments(c *argumentCodec, scan *protocol.Scan) {
 	c.keyPatternArgument(&scan.Pattern)
 	c.stringArgument(&scan.Cursor)
-	if c.decoding {
-		*req = scan.Request()
-	}
 }
 
-func vouchArguments(c *argumentCodec, req *protocol.Request) {
-	vouch := protocol.VouchOf(req)
+func vouchArguments(c *argumentCodec, vouch *protocol.Vouch) {
 	maxTTL := cmp.Or(vouch.MaxTTL, c.rules.MaxTTL)
 	c.millisArgument(&maxTTL)
 	c.layoutArgument()
 	c.stringArgument(&vouch.Identity)
-	c.preparedToken(&vouch.Floor)
+	c.uintArgument(&vouch.Floor)
 	c.optionalUintArgument(&vouch.Deadline)
 	c.failoverLagArgument()
 	c.evictionStateArgument()
 	c.boolArgument(&vouch.Force)
 	if c.decoding {
 		c.rules.MaxTTL = maxTTL
-		*req = vouch.Request()
 	}
 }
 
 func setMaxTTLArguments(c *argumentCodec, req *protocol.Request) {
-	setMaxTTL := protocol.SetMaxTTLOf(req)
-	c.preparedTTL(&setMaxTTL.MaxTTL)
+	c.preparedTTL(&req.TTL)
 	c.layoutArgument()
 	c.evictionStateArgument()
-	if c.decoding {
-		*req = setMaxTTL.Request()
-	}
 }
 
 func parseInspect(_ *protocol.Request, result any) (reply protocol.Reply, ok bool) {

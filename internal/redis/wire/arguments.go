@@ -11,25 +11,17 @@ import (
 // order. The type argumentCodec explains how one function serves both to write and to read them.
 
 func acquireArguments(c *argumentCodec, req *protocol.Request) {
-	acquire := protocol.AcquireOf(req)
-	c.preparedTTL(&acquire.TTL)
+	c.preparedTTL(&req.TTL)
 	c.fencingFlagArgument()
 	c.restartGuardArguments()
 	c.evictionStateArgument()
-	c.queueStandingArgument(&acquire.Standing)
-	if c.decoding {
-		*req = acquire.Request()
-	}
+	c.queueStandingArgument(&req.Standing)
 }
 
 func acquireArgumentsPerLock(c *argumentCodec, req *protocol.Request) {
-	acquire := protocol.AcquireOf(req)
-	c.preparedValue(&acquire.Value)
+	c.preparedValue(&req.Value)
 	c.tokenCounterArgument()
-	c.preparedToken(&acquire.ProposedToken)
-	if c.decoding {
-		*req = acquire.Request()
-	}
+	c.preparedToken(&req.Token)
 }
 
 func checkWriteArguments(c *argumentCodec, _ *protocol.Request) {
@@ -39,74 +31,57 @@ func checkWriteArguments(c *argumentCodec, _ *protocol.Request) {
 }
 
 func releaseArgumentsPerLock(c *argumentCodec, req *protocol.Request) {
-	release := protocol.ReleaseOf(req)
-	c.preparedValue(&release.Value)
-	c.stringArgument(&release.RestoreValue)
-	if c.decoding {
-		*req = release.Request()
-	}
+	c.preparedValue(&req.Value)
+	c.stringArgument(&req.OldValue)
 }
 
 func resumeArguments(c *argumentCodec, req *protocol.Request) {
-	resume := protocol.ResumeOf(req)
-	c.preparedValue(&resume.Value)
-	c.preparedTTL(&resume.TTL)
+	c.preparedValue(&req.Value)
+	c.preparedTTL(&req.TTL)
 	c.restartGuardArguments()
 	c.tokenCounterArgumentIfFencing()
-	c.preparedToken(&resume.ProposedToken)
-	c.stringArgument(&resume.OldValue)
+	c.preparedToken(&req.Token)
+	c.stringArgument(&req.OldValue)
 	c.evictionStateArgument()
-	if c.decoding {
-		*req = resume.Request()
-	}
 }
 
 func fenceArguments(c *argumentCodec, req *protocol.Request) {
-	fence := protocol.FenceOf(req)
-	c.preparedValue(&fence.Value)
+	c.preparedValue(&req.Value)
 	c.tokenCounterArgument()
-	c.preparedToken(&fence.Token)
+	c.preparedToken(&req.Token)
 	c.failoverLagArgument()
 	c.layoutArgument()
-	if c.decoding {
-		*req = fence.Request()
-	}
 }
 
 func expireArguments(c *argumentCodec, req *protocol.Request) {
-	expire := protocol.ExpireOf(req)
-	c.preparedValue(&expire.Value)
-	c.stringArgument(&expire.Placeholder)
-	c.millisArgument(&expire.PlaceholderTTL)
-	if c.decoding {
-		*req = expire.Request()
-	}
+	c.preparedValue(&req.Value)
+	c.stringArgument(&req.Next)
+	c.millisArgument(&req.Live)
 }
 
 func pollArguments(c *argumentCodec, req *protocol.Request) {
-	poll := protocol.PollOf(req)
-	c.preparedValue(&poll.LockerID)
-	c.intArgument(&poll.SlotCount)
+	c.preparedValue(&req.Value)
+	c.intArgument(&req.Slots)
 	c.restartGuardArguments()
 	c.evictionStateArgument()
 	c.tokenCounterArgumentIfFencing()
-	c.whomToWake(&poll)
-	c.intArgument(&poll.FirstSlot)
-	c.queueEntries(&poll.Entries)
-	if c.decoding {
-		*req = poll.Request()
-	}
+	c.whomToWake(req)
+	c.intArgument(&req.FirstSlot)
+	c.queueEntries(&req.QueueEntries)
 }
 
 // whomToWake writes or reads the argument that says which other waiters a Poll notifies.
-func (c *argumentCodec) whomToWake(poll *protocol.Poll) {
+func (c *argumentCodec) whomToWake(poll *protocol.Request) {
 	const onlyWake = "1"
 	word := cmp.Or(string(poll.Announce), poll.Overload)
-	if word == "" && poll.WakeOthers {
+	if word == "" && poll.Wake {
 		word = onlyWake
 	}
 	c.stringArgument(&word)
-	poll.WakeOthers = word != ""
+	if !c.decoding {
+		return
+	}
+	poll.Wake = word != ""
 	if strings.HasPrefix(word, string(protocol.MessageOverload)) {
 		poll.Overload = word
 	} else if word != onlyWake {
@@ -132,18 +107,14 @@ func (c *argumentCodec) queueEntries(entries *[]protocol.QueueEntry) {
 }
 
 func handoffArguments(c *argumentCodec, req *protocol.Request) {
-	handoff := protocol.HandoffOf(req)
-	c.preparedValue(&handoff.Value)
-	c.stringArgument(&handoff.Successor)
+	c.preparedValue(&req.Value)
+	c.stringArgument(&req.Next)
 	c.restartGuardArguments()
 	c.tokenCounterArgumentIfFencing()
-	c.preparedToken(&handoff.ProposedToken)
+	c.preparedToken(&req.Token)
 	c.evictionStateArgument()
-	c.stringArgument(&handoff.Suffix)
-	c.intArgument(&handoff.SlotCount)
-	if c.decoding {
-		*req = handoff.Request()
-	}
+	c.stringArgument(&req.Suffix)
+	c.intArgument(&req.Slots)
 }
 
 func markArguments(c *argumentCodec, _ *protocol.Request) {
@@ -151,13 +122,12 @@ func markArguments(c *argumentCodec, _ *protocol.Request) {
 	c.evictionStateArgument()
 }
 
-func catchUpArguments(c *argumentCodec, req *protocol.Request) {
-	catchUp := protocol.CatchUpOf(req)
-	c.preparedToken(&catchUp.Floor)
+func catchUpArguments(c *argumentCodec, catchUp *protocol.CatchUp) {
+	c.uintArgument(&catchUp.Floor)
 	c.uintArgument(&catchUp.SurveyedAt)
 	c.millisArgument(&catchUp.Grace)
 	c.optionalUintArgument(&catchUp.ClientUnixMillis)
-	c.preparedTTL(&catchUp.MaxTTL)
+	c.millisArgument(&catchUp.MaxTTL)
 	c.millisArgument(&catchUp.MinQuarantine)
 	c.failoverLagArgument()
 	c.optionalMillisArgument(&catchUp.SurveyedMaxTTL)
@@ -165,43 +135,28 @@ func catchUpArguments(c *argumentCodec, req *protocol.Request) {
 	c.millisArgument(&catchUp.LongLockTTL)
 	c.stringArgument((*string)(&catchUp.LongLockStep))
 	c.layoutArgument()
-	if c.decoding {
-		*req = catchUp.Request()
-	}
 }
 
-func watchArguments(c *argumentCodec, req *protocol.Request) {
-	watch := protocol.WatchOf(req)
+func watchArguments(c *argumentCodec, watch *protocol.Watch) {
 	c.boolArgument(&watch.ExpectEpoch)
 	c.evictionStateArgument()
 	c.layoutArgument()
-	if c.decoding {
-		*req = watch.Request()
-	}
 }
 
-func admitArguments(c *argumentCodec, req *protocol.Request) {
-	admit := protocol.AdmitOf(req)
+func admitArguments(c *argumentCodec, admit *protocol.Admit) {
 	c.restartGuardArguments()
 	c.millisArgument(&admit.MinQuarantine)
 	c.boolArgument(&admit.ExpectEpoch)
 	c.failoverLagArgument()
 	c.optionalUintArgument(&admit.ClientUnixMillis)
 	c.evictionStateArgument()
-	c.preparedTTL(&admit.LongestTTL)
+	c.millisArgument(&admit.LongestTTL)
 	c.boolArgument(&admit.GivesHeadStart)
-	if c.decoding {
-		*req = admit.Request()
-	}
 }
 
-func surveyArguments(c *argumentCodec, req *protocol.Request) {
-	survey := protocol.SurveyOf(req)
+func surveyArguments(c *argumentCodec, survey *protocol.Survey) {
 	c.keyPatternArgument(&survey.Pattern)
 	c.layoutArgument()
 	c.stringArgument(&survey.Cursor)
 	c.evictionStateArgument()
-	if c.decoding {
-		*req = survey.Request()
-	}
 }

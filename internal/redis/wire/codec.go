@@ -41,6 +41,17 @@ type argumentCodec struct {
 	prepared *protocol.PreparedArguments
 }
 
+// typed returns the argument function for an operation whose request has Parameters.
+func typed[T protocol.Parameters](arguments func(*argumentCodec, *T)) func(*argumentCodec, *protocol.Request) {
+	return func(c *argumentCodec, req *protocol.Request) {
+		parameters := protocol.ParametersOf[T](req)
+		arguments(c, &parameters)
+		if c.decoding {
+			req.Parameters = parameters
+		}
+	}
+}
+
 func (c *argumentCodec) write(word any) { c.commandWords = append(c.commandWords, word) }
 
 // writeIf writes word if the condition holds, and otherwise the empty string.

@@ -153,7 +153,7 @@ func (c *argumentCodec) writeKeys(kind keyKind, requests []*protocol.Request) {
 			c.writeLockKey(key)
 		}
 	case longLockKeys:
-		for _, lock := range protocol.CopyLongLocksOf(first).Locks {
+		for _, lock := range protocol.LongLocksIn(first) {
 			c.writeLockKey(lock.Key)
 		}
 	case queueKey:

@@ -9,33 +9,25 @@ import (
 // This file has the argument functions of extend.lua, which serves both OpExtend and OpExtendMany.
 
 func extendArguments(c *argumentCodec, req *protocol.Request) {
-	extend := protocol.ExtendOf(req)
 	c.valuesOnly = req.Op == protocol.OpExtendMany && !req.Repair
-	c.sharedTTLArgument(&extend.TTL)
+	c.sharedTTLArgument(&req.TTL)
 	c.fencingFlagArgument()
 	c.restartGuardArguments()
 	c.failoverLagArgument()
 	c.evictionStateArgument()
-	c.extendPurposeArgument(&extend)
+	c.extendPurposeArgument(req)
 	c.boolArgument(&c.valuesOnly)
-	if c.decoding {
-		*req = extend.Request()
-	}
 }
 
 func extendArgumentsPerLock(c *argumentCodec, req *protocol.Request) {
-	extend := protocol.ExtendOf(req)
-	c.preparedValue(&extend.Value)
+	c.preparedValue(&req.Value)
 	if c.ttlPerLock {
-		c.preparedTTL(&extend.TTL)
+		c.preparedTTL(&req.TTL)
 	}
 	if !c.valuesOnly {
 		c.tokenCounterArgument()
-		c.preparedToken(&extend.Token)
-		c.boolArgument(&extend.Repair)
-	}
-	if c.decoding {
-		*req = extend.Request()
+		c.preparedToken(&req.Token)
+		c.boolArgument(&req.Repair)
 	}
 }
 
@@ -70,7 +62,7 @@ func (c *argumentCodec) sharedTTLArgument(field *time.Duration) {
 
 // extendPurposeArgument writes or reads the fields Check and Placeholder. They exclude each other and share an argument,
 // because each further one would slow down every renewal.
-func (c *argumentCodec) extendPurposeArgument(extend *protocol.Extend) {
+func (c *argumentCodec) extendPurposeArgument(extend *protocol.Request) {
 	const check, placeholder = "1", "placeholder"
 	switch {
 	case c.decoding:

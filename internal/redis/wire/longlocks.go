@@ -34,20 +34,15 @@ func parseTombstone(_ *protocol.Request, result any) (reply protocol.Reply, ok b
 	return tombstone.Reply(), ok && tombstone >= protocol.NoTombstone && tombstone <= protocol.TombstoneOfForce
 }
 
-func readLongLocksArguments(c *argumentCodec, req *protocol.Request) {
-	read := protocol.ReadLongLocksOf(req)
+func readLongLocksArguments(c *argumentCodec, read *protocol.ReadLongLocks) {
 	c.stringArgument(&read.Cursor)
 	c.layoutArgument()
 	c.evictionStateArgument()
 	c.boolArgument(&read.Placeholders)
 	c.intArgument(&read.MaxBytes)
-	if c.decoding {
-		*req = read.Request()
-	}
 }
 
-func copyLongLocksArguments(c *argumentCodec, req *protocol.Request) {
-	copyLocks := protocol.CopyLongLocksOf(req)
+func copyLongLocksArguments(c *argumentCodec, copyLocks *protocol.CopyLongLocks) {
 	c.stringArgument(&copyLocks.Copier)
 	c.millisArgument(&copyLocks.Turn)
 	c.uintArgument(&copyLocks.SurveyedAt)
@@ -57,13 +52,9 @@ func copyLongLocksArguments(c *argumentCodec, req *protocol.Request) {
 		c.stringArgument(&copyLocks.Locks[i].Value)
 		c.millisArgument(&copyLocks.Locks[i].Left)
 	}
-	if c.decoding {
-		*req = copyLocks.Request()
-	}
 }
 
-func copyPlaceholdersArguments(c *argumentCodec, req *protocol.Request) {
-	copyPlaceholders := protocol.CopyPlaceholdersOf(req)
+func copyPlaceholdersArguments(c *argumentCodec, copyPlaceholders *protocol.CopyPlaceholders) {
 	c.stringArgument(&copyPlaceholders.Copier)
 	c.millisArgument(&copyPlaceholders.Turn)
 	c.evictionStateArgument()
@@ -73,16 +64,5 @@ func copyPlaceholdersArguments(c *argumentCodec, req *protocol.Request) {
 		c.stringArgument(&placeholder.Value)
 		c.millisArgument(&placeholder.Left)
 		c.intArgument(&counter)
-	}
-	if c.decoding {
-		*req = copyPlaceholders.Request()
-	}
-}
-
-func findTombstoneArgumentsPerLock(c *argumentCodec, req *protocol.Request) {
-	find := protocol.FindTombstoneOf(req)
-	c.preparedValue(&find.Value)
-	if c.decoding {
-		*req = find.Request()
 	}
 }

@@ -106,7 +106,7 @@ var operations = [protocol.OpCount]operation{
 	protocol.OpScan: {
 		script:      newScript(include("readers", "scan")),
 		keys:        []keyKind{epochKey},
-		arguments:   scanArguments,
+		arguments:   typed(scanArguments),
 		parseResult: parseScan,
 	},
 
@@ -138,7 +138,7 @@ var operations = [protocol.OpCount]operation{
 	protocol.OpEcho: {
 		script:      newScript(include("publish", "echo")),
 		keys:        []keyKind{epochKey},
-		arguments:   echoArguments,
+		arguments:   typed(echoArguments),
 		parseResult: parseYesOrNo,
 	},
 
@@ -151,19 +151,19 @@ var operations = [protocol.OpCount]operation{
 	protocol.OpCatchUp: {
 		script:      newScript(voteLua, include("ttl-record", "token-floor", "catch-up")),
 		keys:        []keyKind{epochKey, countersKey},
-		arguments:   catchUpArguments,
+		arguments:   typed(catchUpArguments),
 		parseResult: parseYesOrNo,
 	},
 	protocol.OpSurvey: {
 		script:      newScript(include("read-only"), voteLua, placeholdersLua, include("check-empty")),
 		keys:        []keyKind{epochKey, countersKey},
-		arguments:   surveyArguments,
+		arguments:   typed(surveyArguments),
 		parseResult: parseSurvey,
 	},
 	protocol.OpVouch: {
 		script:              newScript(voteLua, include("epoch-records", "token-floor", "bootstrap")),
 		keys:                []keyKind{epochKey, identityKey},
-		arguments:           vouchArguments,
+		arguments:           typed(vouchArguments),
 		parseResult:         parseYesOrNo,
 		nonIdempotentResult: resultYes,
 	},
@@ -176,7 +176,7 @@ var operations = [protocol.OpCount]operation{
 	protocol.OpWatch: {
 		script:      newScript(voteLua, placeholdersLua, lazyListChecksLua, include("report-status", "token-floor", "periodic-check")),
 		keys:        []keyKind{epochKey},
-		arguments:   watchArguments,
+		arguments:   typed(watchArguments),
 		parseResult: parseEpochStatus,
 	},
 	protocol.OpCheckWrite: {
@@ -188,31 +188,31 @@ var operations = [protocol.OpCount]operation{
 	protocol.OpAdmit: {
 		script:      newScript(voteLua, placeholdersLua, include("epoch-records", "head-start", "report-status", "token-floor", "start-quarantine")),
 		keys:        []keyKind{epochKey, identityKey, countersKey},
-		arguments:   admitArguments,
+		arguments:   typed(admitArguments),
 		parseResult: parseEpochStatus,
 	},
 	protocol.OpReadLongLocks: {
 		script:      newScript(voterLua, include("readers", "queue-key", "derived-keys", "long-lock-list", "barrier", "list-entries", "read-long-locks")),
 		keys:        []keyKind{epochKey, countersKey},
-		arguments:   readLongLocksArguments,
+		arguments:   typed(readLongLocksArguments),
 		parseResult: parseLongLockPage,
 	},
 	protocol.OpCopyLongLocks: {
 		script:      newScript(voteLua, longLocksLua, include("readers", "barrier", "copy-long-locks")),
 		keys:        []keyKind{longLockKeys, epochKey},
-		arguments:   copyLongLocksArguments,
+		arguments:   typed(copyLongLocksArguments),
 		parseResult: parseYesOrNo,
 	},
 	protocol.OpCopyPlaceholders: {
 		script:      newScript(placeholdersLua, include("eviction-count", "evictions", "readers", "copy-placeholders")),
 		keys:        []keyKind{longLockKeys, epochKey},
-		arguments:   copyPlaceholdersArguments,
+		arguments:   typed(copyPlaceholdersArguments),
 		parseResult: parseYesOrNo,
 	},
 	protocol.OpFindTombstone: {
 		script:           newScript(include("clock", "long-lock-list", "find-tombstones")),
 		keys:             []keyKind{lockKeys},
-		argumentsPerLock: findTombstoneArgumentsPerLock,
+		argumentsPerLock: valueArgument,
 		parseResult:      parseTombstone,
 	},
 	protocol.OpReadEvictionPolicy: {infoSection: "memory"},
@@ -261,7 +261,7 @@ func CanShareCommand(a, b *protocol.Request) bool {
 	if a.Op != b.Op || !TakesSeveralLocks(a.Op) {
 		return false
 	}
-	return a.Op == protocol.OpRelease || (a.TTL == b.TTL && a.Standing == b.Standing && a.Held == b.Held && a.Other == b.Other)
+	return a.Op == protocol.OpRelease || (a.TTL == b.TTL && a.Standing == b.Standing && a.Check == b.Check && a.Placeholder == b.Placeholder)
 }
 
 // IsUnrepeatable reports whether running the request again would give a different result. That is so if

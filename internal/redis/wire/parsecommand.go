@@ -34,7 +34,10 @@ func ParseCommand(words []any) (command Command, ok bool) {
 	case entryKeys:
 		shared.All = entriesWithKeys(keys, call.namespace)
 	case longLockKeys:
-		shared = protocol.CopyLongLocks{Locks: longLocksWithKeys(keys)}.Request()
+		shared.Parameters = protocol.CopyLongLocks{Locks: longLocksWithKeys(keys)}
+		if op == protocol.OpCopyPlaceholders {
+			shared.Parameters = protocol.CopyPlaceholders{Placeholders: longLocksWithKeys(keys)}
+		}
 	}
 	c := &argumentCodec{decoding: true, commandWords: call.args}
 	c.rules.Namespace = string(call.namespace)
@@ -141,10 +144,6 @@ func ValuesInCommand(words []string) (op protocol.Op, values []string, ok bool) 
 	command, ok := ParseCommand(boxed)
 	if !ok {
 		return command.Op, nil, false
-	}
-	switch command.Op {
-	case protocol.OpSurvey, protocol.OpScan, protocol.OpVouch, protocol.OpCatchUp, protocol.OpAdmit:
-		return command.Op, nil, false // These operations carry a cursor or a time in Request.Value.
 	}
 	for _, req := range command.Requests {
 		for _, entry := range req.All {

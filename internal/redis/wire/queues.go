@@ -14,16 +14,12 @@ func slotsArguments(c *argumentCodec, req *protocol.Request) {
 	c.intArgument(&req.FirstSlot)
 }
 
-func echoArguments(c *argumentCodec, req *protocol.Request) {
-	echo := protocol.EchoOf(req)
+func echoArguments(c *argumentCodec, echo *protocol.Echo) {
 	if echo.LockerID != "" {
 		echo.Channel = c.space.Qualify(keyspace.Channel(echo.LockerID))
 	}
 	c.stringArgument(&echo.Channel)
 	c.stringArgument(&echo.Text)
-	if c.decoding {
-		*req = echo.Request()
-	}
 }
 
 func parseSlots(req *protocol.Request, result any) (reply protocol.Reply, ok bool) {

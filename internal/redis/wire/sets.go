@@ -8,17 +8,13 @@ import (
 )
 
 func acquireAllArguments(c *argumentCodec, req *protocol.Request) {
-	acquireAll := protocol.AcquireAllOf(req)
-	c.preparedTTL(&acquireAll.TTL)
+	c.preparedTTL(&req.TTL)
 	c.fencingFlagArgument()
 	c.restartGuardArguments()
 	c.evictionStateArgument()
-	c.preparedToken(&acquireAll.ProposedToken)
-	c.queueStandingArgument(&acquireAll.Standing)
-	c.entryValuesAndCounters(acquireAll.Entries)
-	if c.decoding {
-		*req = acquireAll.Request()
-	}
+	c.preparedToken(&req.Token)
+	c.queueStandingArgument(&req.Standing)
+	c.entryValuesAndCounters(req.All)
 }
 
 // entryValuesAndCounters writes or reads the value for each key of an AcquireAll. With fencing, the

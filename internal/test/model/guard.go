@@ -77,7 +77,7 @@ func (s *Server) recordTTLInUse(ttl int64) {
 	s.Data.ttls[ttl] = max(s.Data.ttls[ttl], s.nowMillis()+ttl)
 }
 
-func (s *Server) setMaxTTL(rules *protocol.Rules, req protocol.SetMaxTTL) any {
+func (s *Server) setMaxTTL(rules *protocol.Rules, req *protocol.Request) any {
 	ep := &s.Data.epoch
 	old := ep.maxTTL
 	switch {
@@ -85,14 +85,14 @@ func (s *Server) setMaxTTL(rules *protocol.Rules, req protocol.SetMaxTTL) any {
 		return resultNo
 	case ep.n != rules.N:
 		return []any{"config", decimal(old), strconv.Itoa(ep.n)}
-	case old > toMillis(req.MaxTTL):
+	case old > toMillis(req.TTL):
 		if !ep.caughtUp {
 			quarantineEnd := min(ep.admitted, s.nowMillis()) + ep.quarantine
 			s.Data.ttls[old] = max(s.Data.ttls[old], quarantineEnd)
 		}
 		s.recordTTLInUse(old)
 	}
-	ep.maxTTL = toMillis(req.MaxTTL)
+	ep.maxTTL = toMillis(req.TTL)
 	return old
 }
 

@@ -48,9 +48,9 @@ func (s *Server) recordHandedKey(receiver agent, key string, ttl time.Duration) 
 }
 
 // findHandedLock returns the key and its value if the lock was handed off to one of the entries of a Poll.
-func (s *Server) findHandedLock(req protocol.Poll) []any {
+func (s *Server) findHandedLock(req *protocol.Request) []any {
 	e, found := s.lookup(req.Key)
-	for _, entry := range req.Entries {
+	for _, entry := range req.QueueEntries {
 		if found && protocol.Stem(entry.Value()) == protocol.Stem(e.value) {
 			return []any{req.Key, protocol.CutValue(e.value)}
 		}
@@ -59,21 +59,21 @@ func (s *Server) findHandedLock(req protocol.Poll) []any {
 }
 
 // findHandedPermits lists the keys of the polling Locker's permits, each followed by its value.
-func (s *Server) findHandedPermits(req protocol.Poll) []any {
+func (s *Server) findHandedPermits(req *protocol.Request) []any {
 	var candidates []string
-	if req.SlotCount <= protocol.MaxSlotsReadDirectly {
-		for slot := range req.SlotCount {
+	if req.Slots <= protocol.MaxSlotsReadDirectly {
+		for slot := range req.Slots {
 			candidates = append(candidates, keyspace.Slot(req.Key, slot))
 		}
 	} else {
-		owner := agentInQueue{family: req.Key, agent: agent{locker: req.LockerID, slots: req.SlotCount}}
+		owner := agentInQueue{family: req.Key, agent: agent{locker: req.Value, slots: req.Slots}}
 		for _, handed := range s.lastHandedKeys(owner) {
 			candidates = append(candidates, handed.key)
 		}
 	}
 	handed := []any{}
 	for _, key := range candidates {
-		if e, found := s.lookup(key); found && lockerOf(e.value) == req.LockerID {
+		if e, found := s.lookup(key); found && lockerOf(e.value) == req.Value {
 			handed = append(handed, key, e.value)
 		}
 	}

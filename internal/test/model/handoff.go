@@ -9,7 +9,7 @@ import (
 )
 
 // handoff releases a key and gives it to a waiter, as handoff.lua does.
-func (s *Server) handoff(rules *protocol.Rules, req protocol.Handoff) any {
+func (s *Server) handoff(rules *protocol.Rules, req *protocol.Request) any {
 	s.liftBarrier(req.Key)
 	s.endLongLock(req.Key, req.Value, protocol.TombstoneOfRelease)
 	e, found := s.lookup(req.Key)
@@ -27,14 +27,14 @@ func (s *Server) handoff(rules *protocol.Rules, req protocol.Handoff) any {
 }
 
 // giveToWaiter gives the key to the successor, and reports whether that succeeded.
-func (s *Server) giveToWaiter(rules *protocol.Rules, req protocol.Handoff, holderMatches bool) bool {
-	q := s.queue(queueKey(req.Key, req.SlotCount))
-	permit := req.SlotCount > 0
+func (s *Server) giveToWaiter(rules *protocol.Rules, req *protocol.Request, holderMatches bool) bool {
+	q := s.queue(queueKey(req.Key, req.Slots))
+	permit := req.Slots > 0
 	slot := 0
 	if permit {
 		_, slot, _ = keyspace.ParseSlot(req.Key)
 	}
-	next := queueEntry{waiter: cmp.Or(req.Successor, q.successor(slot))}
+	next := queueEntry{waiter: cmp.Or(req.Next, q.successor(slot))}
 	stillWaits := q.has(next.waiter) || q.hasAgent(next.agent())
 	if req.Suffix != "" && !permit && !stillWaits {
 		next.waiter = q.successor(slot)
@@ -44,8 +44,8 @@ func (s *Server) giveToWaiter(rules *protocol.Rules, req protocol.Handoff, holde
 		return false
 	}
 	toAgent := req.Suffix != "" && q.hasAgent(next.agent())
-	giver := agent{locker: lockerOf(req.Value), slots: req.SlotCount}
-	if toAgent && permit && next.agent() != giver && q.hasTooManyUnconfirmed(next.agent(), req.SlotCount, s.nowMillis()) {
+	giver := agent{locker: lockerOf(req.Value), slots: req.Slots}
+	if toAgent && permit && next.agent() != giver && q.hasTooManyUnconfirmed(next.agent(), req.Slots, s.nowMillis()) {
 		return false
 	}
 	if toAgent {
@@ -70,10 +70,10 @@ func (s *Server) giveToWaiter(rules *protocol.Rules, req protocol.Handoff, holde
 		successor = q.successor(slot)
 	}
 	token := s.handoffToken(rules, req, floor, permit && holderMatches)
-	if req.SlotCount > 1 {
+	if req.Slots > 1 {
 		q.recordHandoff(giver, next.agent(), s.nowMillis())
 	}
-	if req.SlotCount > protocol.MaxSlotsReadDirectly {
+	if req.Slots > protocol.MaxSlotsReadDirectly {
 		s.recordHandedKey(next.agent(), req.Key, ttl)
 	}
 	if !s.publish(protocol.MessageGranted, req.Key, value, token, successor, more...) {
@@ -95,12 +95,12 @@ func withSuffix(value, suffix string) string {
 
 // handoffToken returns the token of a handoff. new_token in handoff.lua explains why a permit keeps
 // the proposed one.
-func (s *Server) handoffToken(rules *protocol.Rules, req protocol.Handoff, floor uint64, permitFromHolder bool) int64 {
-	if rules.Fencing && permitFromHolder && floor < req.ProposedToken && req.ProposedToken <= s.tokenCap() {
-		s.raiseCounterTo(req.Key, req.ProposedToken)
-		return int64(req.ProposedToken)
+func (s *Server) handoffToken(rules *protocol.Rules, req *protocol.Request, floor uint64, permitFromHolder bool) int64 {
+	if rules.Fencing && permitFromHolder && floor < req.Token && req.Token <= s.tokenCap() {
+		s.raiseCounterTo(req.Key, req.Token)
+		return int64(req.Token)
 	}
-	return s.nextToken(rules, req.Key, req.ProposedToken, floor)
+	return s.nextToken(rules, req.Key, req.Token, floor)
 }
 
 // findServedAndCompetitor returns the waiter that the agent of an entry will serve, and the ticket of the
@@ -151,7 +151,7 @@ func (q *queue) recordHandoff(giver, receiver agent, nowMillis int64) {
 }
 
 // relay asks the other Lockers that wait for a key to release a value, as relay-release.lua does.
-func (s *Server) relay(req protocol.Relay) any {
+func (s *Server) relay(req *protocol.Request) any {
 	key := keyspace.Queue(req.Key)
 	if family, _, isSlot := slotOf(req.Key); isSlot {
 		key = keyspace.SemaphoreQueue(family)

@@ -360,12 +360,12 @@ func resumeTwice(r *rand.Rand, sender *transport.Router) {
 	for _, req := range []protocol.Request{
 		forceCommonValues("k0"),
 		{Op: protocol.OpAcquire, Value: old},
-		{Op: protocol.OpResume, Value: first, Other: old},
+		{Op: protocol.OpResume, Value: first, OldValue: old},
 		{Op: []protocol.Op{protocol.OpRelease, protocol.OpInspect}[r.IntN(2)], Value: old},
-		{Op: protocol.OpResume, Value: second, Other: old},
-		{Op: []protocol.Op{protocol.OpResume, protocol.OpInspect}[r.IntN(2)], Value: third, Other: first},
-		{Op: protocol.OpRelease, Value: first, Other: old},
-		{Op: protocol.OpRelease, Value: third, Other: first},
+		{Op: protocol.OpResume, Value: second, OldValue: old},
+		{Op: []protocol.Op{protocol.OpResume, protocol.OpInspect}[r.IntN(2)], Value: third, OldValue: first},
+		{Op: protocol.OpRelease, Value: first, OldValue: old},
+		{Op: protocol.OpRelease, Value: third, OldValue: first},
 		{Op: protocol.OpInspect},
 	} {
 		req.Key = "k0"
@@ -401,7 +401,7 @@ func randomRequest(r *rand.Rand, guard bool) protocol.Request {
 	case 4, 5, 6:
 		req.Op = protocol.OpExtend
 		req.Repair = r.IntN(2) == 0 && guard
-		req.Held = req.Token > now
+		req.Check = req.Token > now
 		if req.Token < now-100_000_000 {
 			second := protocol.Extend{Key: "k2", Value: randomValue(r), TTL: []time.Duration{ttl, 2995 * time.Millisecond}[ttl.Milliseconds()/1000%2], Token: now}.Request()
 			req = protocol.ExtendMany{Extends: []*protocol.Request{&req, &second}, Repair: req.Repair}.Request()
@@ -409,7 +409,7 @@ func randomRequest(r *rand.Rand, guard bool) protocol.Request {
 	case 7, 8:
 		req.Op = protocol.OpRelease
 		if r.IntN(4) == 0 {
-			req.Other = randomValueOfSameKind(req.Value, r)
+			req.OldValue = randomValueOfSameKind(req.Value, r)
 		} else if req.Token < now {
 			req.Op = protocol.OpExpire
 			req.Next = req.Value + ":ended"
@@ -417,9 +417,9 @@ func randomRequest(r *rand.Rand, guard bool) protocol.Request {
 		}
 	case 9:
 		req.Op = protocol.OpResume
-		req.Other = randomValue(r)
+		req.OldValue = randomValue(r)
 		if !protocol.IsReader(req.Value) {
-			req.Other = randomValueOfSameKind(req.Value, r)
+			req.OldValue = randomValueOfSameKind(req.Value, r)
 		}
 	case 10:
 		req.Op = protocol.OpFence
@@ -434,19 +434,20 @@ func randomRequest(r *rand.Rand, guard bool) protocol.Request {
 	case 13:
 		req = protocol.Request{Op: protocol.OpMark}
 	case 14:
-		req = protocol.CatchUp{
+		catchUp := protocol.CatchUp{
 			Floor:            req.Token,
 			SurveyedAt:       now - uint64(r.IntN(2))*5_000_000,
 			ClientUnixMillis: uint64(time.Now().UnixMilli()),
 			LongLockTTL:      time.Duration(r.IntN(3)) * 4995 * time.Millisecond,
 			LongLockStep:     []protocol.LongLockStep{protocol.LongLocksDone, protocol.ProbeBeforeCopy, protocol.WaitOutLongLocks}[r.IntN(5)%3],
-		}.Request()
-		if r.IntN(2) == 0 {
-			req.TTL = ttl
-			req.Quarantine = time.Duration(r.IntN(6)) * 995 * time.Millisecond
-			req.Live = time.Duration(r.IntN(2)) * 495 * time.Millisecond
-			req.Next = []string{"", "4995"}[r.IntN(2)]
 		}
+		if r.IntN(2) == 0 {
+			catchUp.MaxTTL = ttl
+			catchUp.MinQuarantine = time.Duration(r.IntN(6)) * 995 * time.Millisecond
+			catchUp.Grace = time.Duration(r.IntN(2)) * 495 * time.Millisecond
+			catchUp.SurveyedMaxTTL = time.Duration(r.IntN(2)) * 4995 * time.Millisecond
+		}
+		req = catchUp.Request()
 	case 15:
 		req = protocol.Survey{Pattern: "k*"}.Request()
 		if r.IntN(3) == 0 {

@@ -9,28 +9,28 @@ import (
 )
 
 // poll refreshes the entries of one Locker and returns what is free, as poll.lua does.
-func (s *Server) poll(rules *protocol.Rules, req protocol.Poll) any {
+func (s *Server) poll(rules *protocol.Rules, req *protocol.Request) any {
 	abstention, floor := s.checkGuard(rules)
-	hasRemoved := slices.ContainsFunc(req.Entries, func(entry protocol.QueueEntry) bool {
-		return entry.Live == 0 && s.queueWithExpired(queueKey(req.Key, req.SlotCount)).has(entry.Waiter)
+	hasRemoved := slices.ContainsFunc(req.QueueEntries, func(entry protocol.QueueEntry) bool {
+		return entry.Live == 0 && s.queueWithExpired(queueKey(req.Key, req.Slots)).has(entry.Waiter)
 	})
 	s.updateEntries(req, abstention == nil)
 	if abstention != nil {
 		return abstention
 	}
-	q := s.queue(queueKey(req.Key, req.SlotCount))
+	q := s.queue(queueKey(req.Key, req.Slots))
 	if req.Overload != "" && req.Announce == "" {
 		s.announceOverload(req, q)
 	}
-	ownEntries := waitersOf(req.Entries)
-	if req.SlotCount == 0 {
+	ownEntries := waitersOf(req.QueueEntries)
+	if req.Slots == 0 {
 		return s.pollLock(req, q, ownEntries, hasRemoved)
 	}
 	var counter uint64
 	if rules.Fencing {
 		counter = max(floor, s.Counter(req.Key))
 	}
-	free, left := s.freeSlots(req.Key, req.SlotCount, req.FirstSlot)
+	free, left := s.freeSlots(req.Key, req.Slots, req.FirstSlot)
 	others := []any{}
 	for _, entry := range q.inLine() {
 		if len(others)/2 >= len(free)+32 {
@@ -43,7 +43,7 @@ func (s *Server) poll(rules *protocol.Rules, req protocol.Poll) any {
 	if req.Announce != "" && len(free) > 0 {
 		s.announceIdle(req, q, ownEntries, len(free))
 	}
-	if req.WakeOthers {
+	if req.Wake {
 		s.offerSlots(req.Key, q, ownEntries, free)
 	}
 	return []any{decimal(s.nowMicros()), decimal(int64(counter)), left, "", integerList(free), others, s.findHandedPermits(req)}
@@ -51,10 +51,10 @@ func (s *Server) poll(rules *protocol.Rules, req protocol.Poll) any {
 
 // updateEntries refreshes and removes the entries of a Poll. A node that does not vote removes them
 // all.
-func (s *Server) updateEntries(req protocol.Poll, votes bool) {
+func (s *Server) updateEntries(req *protocol.Request, votes bool) {
 	var kept, removed []protocol.QueueEntry
 	var longest time.Duration
-	for _, entry := range req.Entries {
+	for _, entry := range req.QueueEntries {
 		if entry.Live == 0 || !votes {
 			removed = append(removed, entry)
 			continue
@@ -62,8 +62,8 @@ func (s *Server) updateEntries(req protocol.Poll, votes bool) {
 		kept = append(kept, entry)
 		longest = max(longest, entry.Live)
 	}
-	key := queueKey(req.Key, req.SlotCount)
-	self := agent{locker: req.LockerID, slots: req.SlotCount}
+	key := queueKey(req.Key, req.Slots)
+	self := agent{locker: req.Value, slots: req.Slots}
 	if len(kept) == 0 {
 		delete(s.queueWithExpired(key).agents, self)
 	} else {
@@ -77,7 +77,7 @@ func (s *Server) updateEntries(req protocol.Poll, votes bool) {
 }
 
 // pollLock is the part of poll for a lock, as opposed to a semaphore.
-func (s *Server) pollLock(req protocol.Poll, q *queue, ownEntries map[string]bool, hasRemoved bool) any {
+func (s *Server) pollLock(req *protocol.Request, q *queue, ownEntries map[string]bool, hasRemoved bool) any {
 	e, taken := s.lookup(req.Key)
 	shared := e.value == protocol.ReadersMarker
 	others := []any{}
@@ -97,7 +97,7 @@ func (s *Server) pollLock(req protocol.Poll, q *queue, ownEntries map[string]boo
 		if hasRemoved || len(q.inLine()) > 0 && ownEntries[q.entries[0].waiter] {
 			s.publish(protocol.MessageWaits, req.Key, protocol.CutValue(e.value), 0, q.successor(0))
 		}
-	} else if req.WakeOthers {
+	} else if req.Wake {
 		s.wakeFirst(q, req.Key, 0, shared, ownEntries)
 	}
 	return []any{decimal(s.nowMicros()), "0", left, protocol.CutValue(e.value), integerList(free), others, s.findHandedLock(req)}
@@ -120,7 +120,7 @@ func (q *queue) othersAtLock(ownEntries map[string]bool) (others []queueEntry) {
 }
 
 // announceIdle tells every other agent with a queued multi-lock that freeCount slots have been unused for too long.
-func (s *Server) announceIdle(req protocol.Poll, q *queue, ownEntries map[string]bool, freeCount int) {
+func (s *Server) announceIdle(req *protocol.Request, q *queue, ownEntries map[string]bool, freeCount int) {
 	agentsNotified := make(map[agent]bool)
 	for _, entry := range q.entries {
 		if entry.isMultiLock() && !ownEntries[entry.waiter] && !agentsNotified[entry.agent()] {
@@ -131,8 +131,8 @@ func (s *Server) announceIdle(req protocol.Poll, q *queue, ownEntries map[string
 }
 
 // announceOverload forwards the notice of an overload to every other agent in the queue.
-func (s *Server) announceOverload(req protocol.Poll, q *queue) {
-	agentsSeen := map[agent]bool{{locker: req.LockerID, slots: req.SlotCount}: true}
+func (s *Server) announceOverload(req *protocol.Request, q *queue) {
+	agentsSeen := map[agent]bool{{locker: req.Value, slots: req.Slots}: true}
 	for _, entry := range q.inLine() {
 		_, hasAgent := q.agents[entry.agent()]
 		if hasAgent && !agentsSeen[entry.agent()] {

@@ -67,7 +67,7 @@ func (s *Server) expireWithLastReader(key string) bool {
 	return true
 }
 
-func (s *Server) acquireShared(rules *protocol.Rules, req protocol.Acquire, floor uint64) any {
+func (s *Server) acquireShared(rules *protocol.Rules, req *protocol.Request, floor uint64) any {
 	e, found := s.lookup(req.Key)
 	writerHolds := found && e.value != protocol.ReadersMarker
 	if writerHolds || (s.queueBarsReader(req.Key, req.Standing) && s.readerTimeLeft(req.Key, req.Value) == 0) {
@@ -78,7 +78,7 @@ func (s *Server) acquireShared(rules *protocol.Rules, req protocol.Acquire, floo
 	if counter := s.Counter(req.Key); found && rules.Fencing && counter > floor {
 		return int64(counter)
 	}
-	return s.nextToken(rules, req.Key, req.ProposedToken, floor)
+	return s.nextToken(rules, req.Key, req.Token, floor)
 }
 
 // releaseReader removes a reader. If replacement is set, that value becomes a reader until the given

@@ -142,58 +142,58 @@ func boolResult(condition bool) int64 {
 func (s *Server) Answer(rules *protocol.Rules, req *protocol.Request) any {
 	switch req.Op {
 	case protocol.OpAcquire:
-		return s.acquire(rules, protocol.AcquireOf(req))
+		return s.acquire(rules, req)
 	case protocol.OpAcquireAll:
-		return s.acquireAll(rules, protocol.AcquireAllOf(req))
+		return s.acquireAll(rules, req)
 	case protocol.OpExtend:
-		return s.extend(rules, protocol.ExtendOf(req))
+		return s.extend(rules, req)
 	case protocol.OpRelease:
-		return s.release(protocol.ReleaseOf(req))
+		return s.release(req)
 	case protocol.OpExpire:
 		return s.expire(protocol.ExpireOf(req))
 	case protocol.OpResume:
-		return s.resume(rules, protocol.ResumeOf(req))
+		return s.resume(rules, req)
 	case protocol.OpFence:
-		return s.fence(rules, protocol.FenceOf(req))
+		return s.fence(rules, req)
 	case protocol.OpInspect:
-		return s.inspect(protocol.InspectOf(req))
+		return s.inspect(req)
 	case protocol.OpForce:
-		return s.force(protocol.ForceOf(req))
+		return s.force(req)
 	case protocol.OpCheckHolder:
-		return s.checkHolder(protocol.CheckHolderOf(req))
+		return s.checkHolder(req)
 	case protocol.OpHandoff:
-		return s.handoff(rules, protocol.HandoffOf(req))
+		return s.handoff(rules, req)
 	case protocol.OpPoll:
-		return s.poll(rules, protocol.PollOf(req))
+		return s.poll(rules, req)
 	case protocol.OpSlots:
-		return s.slots(protocol.SlotsOf(req))
+		return s.slots(req)
 	case protocol.OpRelay:
-		return s.relay(protocol.RelayOf(req))
+		return s.relay(req)
 	case protocol.OpEcho:
-		echo := protocol.EchoOf(req)
+		echo := protocol.ParametersOf[protocol.Echo](req)
 		return boolResult(s.Publish(echo.Channel, echo.Text))
 	case protocol.OpMark:
 		return s.mark(rules)
 	case protocol.OpCatchUp:
-		return s.catchUp(rules, protocol.CatchUpOf(req))
+		return s.catchUp(rules, protocol.ParametersOf[protocol.CatchUp](req))
 	case protocol.OpSurvey:
 		return s.survey(rules)
 	case protocol.OpSetMaxTTL:
-		return s.setMaxTTL(rules, protocol.SetMaxTTLOf(req))
+		return s.setMaxTTL(rules, req)
 	case protocol.OpVouch:
-		return s.vouch(rules, protocol.VouchOf(req))
+		return s.vouch(rules, protocol.ParametersOf[protocol.Vouch](req))
 	case protocol.OpReadLongLocks:
-		return s.readLongLocks(rules, protocol.ReadLongLocksOf(req))
+		return s.readLongLocks(rules, protocol.ParametersOf[protocol.ReadLongLocks](req))
 	case protocol.OpCopyLongLocks:
-		return s.copyLongLocks(rules, protocol.CopyLongLocksOf(req))
+		return s.copyLongLocks(rules, protocol.ParametersOf[protocol.CopyLongLocks](req))
 	case protocol.OpCopyPlaceholders:
-		return s.copyPlaceholders(protocol.CopyPlaceholdersOf(req))
+		return s.copyPlaceholders(protocol.ParametersOf[protocol.CopyPlaceholders](req))
 	case protocol.OpFindTombstone:
-		return s.findTombstone(protocol.FindTombstoneOf(req))
+		return s.findTombstone(req)
 	case protocol.OpCheckWrite:
 		return s.checkWrite(rules)
 	case protocol.OpAdmit:
-		return s.admit(rules, protocol.AdmitOf(req))
+		return s.admit(rules, protocol.ParametersOf[protocol.Admit](req))
 	}
-	return s.watch(rules, protocol.WatchOf(req))
+	return s.watch(rules, protocol.ParametersOf[protocol.Watch](req))
 }

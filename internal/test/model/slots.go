@@ -4,9 +4,9 @@ import (
 	"github.com/quorumlock/redlock/internal/protocol"
 )
 
-func (s *Server) slots(req protocol.Slots) any {
-	free, left := s.freeSlots(req.Family, req.SlotCount, req.FirstSlot)
-	hasSpare := s.queue(queueKey(req.Family, req.SlotCount)).hasSpareSlots(len(free))
+func (s *Server) slots(req *protocol.Request) any {
+	free, left := s.freeSlots(req.Key, req.Slots, req.FirstSlot)
+	hasSpare := s.queue(queueKey(req.Key, req.Slots)).hasSpareSlots(len(free))
 	return []any{left, integerList(free), boolResult(hasSpare)}
 }
 

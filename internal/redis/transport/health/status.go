@@ -220,7 +220,7 @@ func provesVoting(req *protocol.Request, vote quorum.Vote) bool {
 		return vote == quorum.Granted
 	case protocol.OpCatchUp:
 		// A probe is granted while the copy of the long locks is still to come, and that may fail.
-		return vote == quorum.Granted && protocol.CatchUpOf(req).LongLockStep != protocol.ProbeBeforeCopy
+		return vote == quorum.Granted && protocol.ParametersOf[protocol.CatchUp](req).LongLockStep != protocol.ProbeBeforeCopy
 	}
 	return false
 }

@@ -84,8 +84,8 @@ func (p *pendingRelease) backOff(now time.Time) {
 func newPendingRelease(attempt Attempt) *pendingRelease {
 	req := *attempt.Req
 	req.Decided = nil
-	protocol.SetStallTimeout(&req, nil)
-	protocol.ForbidDirectSend(&req)
+	req.StallTimeout = nil
+	req.AllowsDirectSend = false
 	if req.Op == protocol.OpHandoff {
 		req.Op = protocol.OpRelease // A retry makes no handoff. The next waiter is notified by other nodes, or polls.
 	}

@@ -40,23 +40,23 @@ func TestStartAllSkipsOnlyReleasesInProgress(t *testing.T) {
 func TestHandoffIsRetriedAsAnIndependentRelease(t *testing.T) {
 	handoff := protocol.Handoff{Key: "key", Value: "a"}.Request()
 	handoff.Decided = make(chan struct{})
-	protocol.SetStallTimeout(&handoff, new(protocol.StallTimeout))
+	handoff.StallTimeout = new(protocol.StallTimeout)
 	l := New[call]()
 	l.Failed(Attempt{Req: &handoff}, start)
 
 	retry := mustStartOnlyRetry(t, l, start)
 	require.Equal(t, "operation", retry.Op, protocol.OpRelease)
 	require.Equal(t, "Decided", retry.Decided, nil)
-	require.Equal(t, "stall timeout", protocol.StallTimeoutOf(retry), nil)
+	require.Equal(t, "stall timeout", retry.StallTimeout, nil)
 	require.Equal(t, "operation of the original request", handoff.Op, protocol.OpHandoff)
 }
 
 func TestRetryIsNotSentDirectly(t *testing.T) {
 	awaited := releaseOf("a")
-	protocol.AllowDirectSend(awaited.Req)
+	awaited.Req.AllowsDirectSend = true
 	l := New[call]()
 	l.Failed(awaited, start)
-	require.Equal(t, "direct", protocol.AllowsDirectSend(mustStartOnlyRetry(t, l, start)), false)
+	require.Equal(t, "direct", mustStartOnlyRetry(t, l, start).AllowsDirectSend, false)
 }
 
 // An Expire releases a lock but leaves a placeholder that blocks the key until MinHold ends. A retry gets the remainder

@@ -29,7 +29,9 @@ func (l *Ledger[C]) Remember(attempt Attempt, runID string, now time.Time) {
 	if attempt.Req.Op == protocol.OpExpire {
 		recent.expire = newPendingRelease(attempt)
 	} else {
-		recent.release = protocol.ReleaseOf(attempt.Req) // A handoff is retried as a plain release (R6).
+		// A handoff is retried as a plain release (R6).
+		req := attempt.Req
+		recent.release = protocol.Release{Key: req.Key, Value: req.Value, RestoreValue: req.OldValue, RepeatFor: req.TTL}
 	}
 	l.recent = append(l.recent, recent)
 }
@@ -70,7 +72,7 @@ func (r recentRelease) toPending(now time.Time) *pendingRelease {
 	p := r.expire
 	if p == nil {
 		p = &pendingRelease{req: r.release.Request(), retryDelay: minReleaseRetryDelay}
-		protocol.MarkTTLAsUnknown(&p.req) // The new master may fail over too, so the retry must be remembered again.
+		p.req.HasUnknownTTL = true // The new master may fail over too, so the retry must be remembered again.
 	}
 	p.lastUnansweredAt = now
 	p.dueAt = now

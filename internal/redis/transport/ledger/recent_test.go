@@ -22,7 +22,7 @@ func TestFailoverRetriesTheReleasesOfTheOldMasterOnce(t *testing.T) {
 	require.Equal(t, "has live keys", l.HasLiveKeys(now), true)
 	due, _ := l.StartDue(2, now)
 	require.Equal(t, "due releases", valuesOf(due), "a")
-	require.Equal(t, "TTL is marked as unknown", protocol.HasUnknownTTL(&due[0]), true)
+	require.Equal(t, "TTL is marked as unknown", due[0].HasUnknownTTL, true)
 
 	l.Answered(releaseOf("a"), deleted, false /* isPermanent */, now)
 	anyIsDue, _ = l.Review("new master", now, now)

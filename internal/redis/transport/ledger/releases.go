@@ -74,7 +74,7 @@ func (l *Ledger[C]) Answered(attempt Attempt, reply *protocol.Reply, isPermanent
 	acquire := l.unconfirmed[req.Value]
 	// While the acquire is unanswered, the release stays pending anyway.
 	mayHaveDeletedEarlier := reply.Vote == quorum.Refused && hasFailedBefore && acquire == nil
-	wasReplaced := reply.Vote == quorum.Refused && protocol.HasReplacedValue(req)
+	wasReplaced := reply.Vote == quorum.Refused && req.HasReplacedValue
 	outcome.MayHaveDeleted = reply.Vote == quorum.Granted || mayHaveDeletedEarlier || wasReplaced
 	needsRetry := false
 	switch {

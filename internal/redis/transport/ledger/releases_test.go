@@ -148,7 +148,7 @@ func TestFullLedgerAcceptsOnlyReleasesOfLongLocks(t *testing.T) {
 // A replica that has missed the replacement still has the value, so the release must be remembered for a failover.
 func TestReplacedValueCountsAsDeleted(t *testing.T) {
 	attempt := releaseOf("a")
-	protocol.MarkValueAsReplaced(attempt.Req)
+	attempt.Req.HasReplacedValue = true
 	outcome := New[call]().Answered(attempt, notFound, false /* isPermanent */, start)
 	require.Equal(t, "outcome", outcome, Outcome{Vote: quorum.Refused, MayHaveDeleted: true})
 }

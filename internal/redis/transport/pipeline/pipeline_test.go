@@ -177,7 +177,7 @@ func TestErrorOfASharedCommandDeterminesTheNextEncoding(t *testing.T) {
 
 func TestFirstReleaseIsSentByHashOnlyIfItIsAwaitedAndTheCacheIsWarm(t *testing.T) {
 	awaited := releaseOf("a")
-	protocol.AllowDirectSend(awaited)
+	awaited.AllowsDirectSend = true
 	granted := wire.Result{Value: int64(1)}
 	for name, test := range map[string]struct {
 		acquireResults []wire.Result

@@ -49,7 +49,7 @@ func (p *Pipeline[C]) mustSendScriptSource(entries []Entry[C]) bool {
 		return true
 	case protocol.OpRelease:
 		// The script would be most of what a short-lived process sends, and a caller that waits also waits for a retry.
-		callerWaits := len(entries) == 1 && protocol.AllowsDirectSend(entries[0].Req)
+		callerWaits := len(entries) == 1 && entries[0].Req.AllowsDirectSend
 		return !callerWaits || !p.LoadedScripts.probablyHasRelease()
 	}
 	return protocol.IsRelease(op)

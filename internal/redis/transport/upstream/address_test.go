@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/keyspace"
+	"github.com/quorumlock/redlock/internal/nodeapi"
 	"github.com/quorumlock/redlock/internal/nodeapi/peers"
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/redis/driver"
@@ -15,7 +16,7 @@ import (
 
 func TestServerBelongsToOneNodeAtATime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		cfg := config{options: Options{Peers: peers.NewGroup()}}
+		cfg := config{options: nodeapi.Options{Peers: peers.NewGroup()}}
 		redis := newMaster("a")
 		first := newFixture(t, cfg, redis)
 		second := newFixture(t, cfg, redis)
@@ -33,7 +34,7 @@ func TestServerBelongsToOneNodeAtATime(t *testing.T) {
 
 func TestNodeLeavesContestedServerIfItsAddressHasMoved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		cfg := config{options: Options{Peers: peers.NewGroup()}}
+		cfg := config{options: nodeapi.Options{Peers: peers.NewGroup()}}
 		redis := newMaster("a")
 		first := newFixture(t, cfg, redis)
 		second := newFixture(t, cfg, redis)
@@ -47,7 +48,7 @@ func TestNodeLeavesContestedServerIfItsAddressHasMoved(t *testing.T) {
 
 func TestHashSlotsMayShareAServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		options := Options{Peers: peers.NewGroup()}
+		options := nodeapi.Options{Peers: peers.NewGroup()}
 		redis := newMaster("a").withReply("cluster nodes", "id 127.0.0.1:1@2 myself,master - 0 0 1 connected 0-16383")
 		redis.answers["time"] = []any{time.Now().Unix(), 0}
 		for number := range 2 {

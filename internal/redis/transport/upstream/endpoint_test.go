@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/nodeapi"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/test/require"
 )
@@ -36,7 +37,7 @@ func TestEndpointFollowsOnlyASuccessor(t *testing.T) {
 	}
 	for _, tt := range tests {
 		runInBubble(t, tt.name, func(t *testing.T) {
-			f := newFixture(t, config{options: Options{Rules: guarded}}, newReplicatedMaster())
+			f := newFixture(t, config{options: nodeapi.Options{Rules: guarded}}, newReplicatedMaster())
 			f.mustConnect()
 			advanceClock(minPauseBetweenLooks)
 			f.client.routeTo(tt.nowAtAddress)
@@ -58,7 +59,7 @@ func TestEndpointFollowsOnlyASuccessor(t *testing.T) {
 // A slow OnConnect function delays each new connection.
 func TestLookMayTakeAsLongAsAProbe(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFixture(t, config{options: Options{StallTimeout: 3 * time.Second}}, newReplicatedMaster())
+		f := newFixture(t, config{options: nodeapi.Options{StallTimeout: 3 * time.Second}}, newReplicatedMaster())
 		f.mustConnect()
 		successor := newMaster("b")
 		successor.latency = 3 * time.Second
@@ -71,7 +72,7 @@ func TestLookMayTakeAsLongAsAProbe(t *testing.T) {
 // A replica that disappears may have been promoted, so periodic checks dial the address again to find the new master.
 func TestSearchForSuccessorIsRateLimitedAndEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFixture(t, config{options: Options{Rules: guarded}}, newReplicatedMaster())
+		f := newFixture(t, config{options: nodeapi.Options{Rules: guarded}}, newReplicatedMaster())
 		f.mustConnect()
 		advanceClock(minPauseBetweenLooks)
 		dialsOfOneCheck := func() int32 {
@@ -92,7 +93,7 @@ func TestSearchForSuccessorIsRateLimitedAndEnds(t *testing.T) {
 func TestFirstReplicaIsMonitoredAndReportedOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		warnings := 0
-		options := Options{Rules: guarded, OnReplicas: func(string, error) { warnings++ }}
+		options := nodeapi.Options{Rules: guarded, OnReplicas: func(string, error) { warnings++ }}
 		f := newFixture(t, config{options: options}, newMaster("a"))
 		f.mustConnect()
 

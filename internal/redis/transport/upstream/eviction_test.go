@@ -5,6 +5,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/quorumlock/redlock/internal/nodeapi"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/wire"
 	"github.com/quorumlock/redlock/internal/test/require"
@@ -15,7 +16,7 @@ const evictingMemoryInfo = "maxmemory:100\nmaxmemory_policy:volatile-lru"
 func TestEvictionPolicyIsReportedOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var warnings []error
-		options := Options{OnEvictionPolicy: func(_ string, err error) { warnings = append(warnings, err) }}
+		options := nodeapi.Options{OnEvictionPolicy: func(_ string, err error) { warnings = append(warnings, err) }}
 		f := newFixture(t, config{options: options}, newMaster("a").withReply("info memory", evictingMemoryInfo))
 
 		f.mustConnect()

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/quorumlock/redlock/internal/nodeapi"
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/driver"
@@ -55,7 +56,7 @@ func TestTimeoutIsBlamedOnTLSOnlyBeforeFirstReply(t *testing.T) {
 func TestSentinelRulesApplyOnlyWithGuard(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		target := driver.Target{Failover: true}
-		f := newFixture(t, config{target: target, options: Options{Rules: guarded}})
+		f := newFixture(t, config{target: target, options: nodeapi.Options{Rules: guarded}})
 		require.Equal(t, "Rules.Sentinel with the guard", f.facts.Rules().Sentinel, true)
 		require.Equal(t, "FailoverLag with the guard", f.facts.FailoverLag(), protocol.ReplicaLag)
 

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/nodeapi"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/driver"
 	"github.com/quorumlock/redlock/internal/redis/wire"
@@ -23,7 +24,7 @@ var guarded = protocol.Rules{Guard: true, MaxTTL: 10 * time.Second, N: 1}
 
 // config describes the node under test. The zero value is a plain address without the restart guard.
 type config struct {
-	options Options
+	options nodeapi.Options
 	target  driver.Target
 	slot    *driver.HashSlot
 	// address, if set, makes the client a fakeWrapper.
@@ -47,7 +48,7 @@ func newFixture(t *testing.T, cfg config, servers ...*fakeRedis) *fixture {
 		client:    &fakeClient{target: cfg.target, route: servers, published: make(chan string)},
 		transport: &fakeTransport{t: t},
 	}
-	options := cfg.options
+	options := Options{Options: cfg.options}
 	options.Mutex = &f.transport.mu
 	options.Goroutines = new(sync.WaitGroup)
 	options.Timeout = nodeTimeout

@@ -126,8 +126,9 @@ func (g *guard) recordEpochAndMaxTTLLocked(req *protocol.Request, reply *protoco
 	case protocol.OpVouch:
 		if reply.Vote == quorum.Granted {
 			g.everUsedForLocks.Store(true)
-			g.knownFloor.CompareAndSwap(0, protocol.VouchOf(req).Floor)
-			maxTTL := cmp.Or(req.TTL, g.options.MaxTTL)
+			vouch := protocol.ParametersOf[protocol.Vouch](req)
+			g.knownFloor.CompareAndSwap(0, vouch.Floor)
+			maxTTL := cmp.Or(vouch.MaxTTL, g.options.MaxTTL)
 			g.epochs.RecordStatus(g.member, protocol.EpochStatus{Votes: true, MaxTTL: maxTTL, LongestTTL: maxTTL})
 		}
 	case protocol.OpAdmit, protocol.OpMark:
@@ -135,7 +136,7 @@ func (g *guard) recordEpochAndMaxTTLLocked(req *protocol.Request, reply *protoco
 			g.epochs.RecordStatus(g.member, protocol.EpochStatusOf(reply))
 		}
 	case protocol.OpCatchUp:
-		if reply.Vote == quorum.Granted && protocol.CatchUpOf(req).LongLockStep != protocol.ProbeBeforeCopy {
+		if reply.Vote == quorum.Granted && protocol.ParametersOf[protocol.CatchUp](req).LongLockStep != protocol.ProbeBeforeCopy {
 			g.epochs.RecordCatchUp(g.member)
 		}
 	case protocol.OpAcquire, protocol.OpAcquireAll:

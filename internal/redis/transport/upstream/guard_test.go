@@ -4,6 +4,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/quorumlock/redlock/internal/nodeapi"
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 
@@ -23,7 +24,7 @@ func TestFirstHandshakeSendsSourceOnlyIfScriptIsMissing(t *testing.T) {
 	}
 	for _, tt := range tests {
 		runInBubble(t, tt.name, func(t *testing.T) {
-			f := newFixture(t, config{options: Options{Rules: guarded}}, tt.redis)
+			f := newFixture(t, config{options: nodeapi.Options{Rules: guarded}}, tt.redis)
 			require.ErrorIs(t, f.connect(), tt.wantErr)
 			requireSliceEqual(t, "commands", f.client.admitCommands, tt.wantCommands)
 		})
@@ -32,7 +33,7 @@ func TestFirstHandshakeSendsSourceOnlyIfScriptIsMissing(t *testing.T) {
 
 func TestHandshakeAfterRestartSendsSourceImmediately(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFixture(t, config{options: Options{Rules: guarded}}, newMaster("a"))
+		f := newFixture(t, config{options: nodeapi.Options{Rules: guarded}}, newMaster("a"))
 		f.mustConnect().Close(false /* reusable */)
 		f.client.admitCommands = nil
 
@@ -46,7 +47,7 @@ func TestHandshakeAfterRestartSendsSourceImmediately(t *testing.T) {
 func TestHandshakeReportsNoScriptAsReply(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		countReplies := func(redis *fakeRedis) int {
-			f := newFixture(t, config{options: Options{Rules: guarded}}, redis)
+			f := newFixture(t, config{options: nodeapi.Options{Rules: guarded}}, redis)
 			replies := 0
 			_, err := f.server.Connect(t.Context(), func() { replies++ })
 			require.NoError(t, err)

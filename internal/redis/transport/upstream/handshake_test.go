@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/nodeapi"
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/driver"
@@ -14,7 +15,7 @@ import (
 
 func TestHandshakeAcceptsHealthyMaster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFixture(t, config{options: Options{Rules: guarded}}, newMaster("a"))
+		f := newFixture(t, config{options: nodeapi.Options{Rules: guarded}}, newMaster("a"))
 		require.Equal(t, "MaxTTL before the handshake", f.facts.MaxTTL(), guarded.MaxTTL)
 
 		conn := f.mustConnect()
@@ -32,7 +33,7 @@ func TestHandshakeAcceptsHealthyMaster(t *testing.T) {
 func TestHandshakeAcceptsMasterThatCannotVoteYet(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		redis := newMaster("a").withReply("admit", abstainingStatus("behind"))
-		f := newFixture(t, config{options: Options{Rules: guarded}}, redis)
+		f := newFixture(t, config{options: nodeapi.Options{Rules: guarded}}, redis)
 		conn := f.mustConnect()
 		require.ErrorIs(t, conn.Abstention(), nodeerror.ErrCatchingUp)
 	})
@@ -58,7 +59,7 @@ func TestHandshakeRejectsUnsuitableServer(t *testing.T) {
 	for _, tt := range tests {
 		runInBubble(t, tt.name, func(t *testing.T) {
 			redis := newMaster("a").withReply(tt.command, tt.answer)
-			f := newFixture(t, config{options: Options{Rules: guarded}}, redis)
+			f := newFixture(t, config{options: nodeapi.Options{Rules: guarded}}, redis)
 
 			require.ErrorContains(t, f.connect(), tt.wantErr)
 			require.Equal(t, "HasWorked", f.facts.HasWorked(), false)

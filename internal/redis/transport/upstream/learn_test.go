@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/nodeapi"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/driver"
 )
@@ -46,7 +47,7 @@ func TestReactionToReply(t *testing.T) {
 	}
 	for _, tt := range tests {
 		runInBubble(t, tt.name, func(t *testing.T) {
-			cfg := config{options: Options{Rules: guarded}, target: driver.Target{Failover: tt.sentinel}}
+			cfg := config{options: nodeapi.Options{Rules: guarded}, target: driver.Target{Failover: tt.sentinel}}
 			f := newFixture(t, cfg, newMaster("a"))
 			f.mustConnect()
 

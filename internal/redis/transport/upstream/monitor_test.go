@@ -5,6 +5,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/quorumlock/redlock/internal/nodeapi"
 	"github.com/quorumlock/redlock/internal/nodeerror"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/driver"
@@ -31,7 +32,7 @@ func TestRequestsOfPeriodicCheck(t *testing.T) {
 	}
 	for _, tt := range tests {
 		runInBubble(t, tt.name, func(t *testing.T) {
-			f := newFixture(t, config{options: Options{Rules: tt.rules}, target: tt.target}, newMaster("a"))
+			f := newFixture(t, config{options: nodeapi.Options{Rules: tt.rules}, target: tt.target}, newMaster("a"))
 			f.mustConnect()
 			require.Equal(t, "NeedsChecks", f.server.NeedsChecks(), tt.want != nil)
 			if tt.want != nil {
@@ -47,13 +48,13 @@ func TestRequestsOfPeriodicCheck(t *testing.T) {
 func TestCheckExpectsEpochOnlyAfterUseForLocks(t *testing.T) {
 	for _, used := range []bool{false, true} {
 		runInBubble(t, fmt.Sprint("used=", used), func(t *testing.T) {
-			f := newFixture(t, config{options: Options{Rules: guarded}})
+			f := newFixture(t, config{options: nodeapi.Options{Rules: guarded}})
 			if used {
 				f.server.RecordUseForLocks()
 			}
 			f.withLock(f.server.CheckLocked)
 			f.requireSubmitted(protocol.OpReadEvictionPolicy, protocol.OpWatch)
-			watch := protocol.WatchOf(&f.transport.submitted[1])
+			watch := protocol.ParametersOf[protocol.Watch](&f.transport.submitted[1])
 			require.Equal(t, "ExpectEpoch", watch.ExpectEpoch, used)
 		})
 	}
@@ -64,7 +65,7 @@ func TestCheckExpectsEpochOnlyAfterUseForLocks(t *testing.T) {
 func TestCheckReportsNewEpochOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		newEpochs := 0
-		options := Options{Rules: guarded, OnNewEpoch: func() { newEpochs++ }}
+		options := nodeapi.Options{Rules: guarded, OnNewEpoch: func() { newEpochs++ }}
 		f := newFixture(t, config{options: options}, newMaster("a"))
 		f.mustConnect()
 
@@ -80,7 +81,7 @@ func TestCheckReportsNewEpochOnce(t *testing.T) {
 func TestCheckReportsServerThatMustCatchUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var calls []string
-		f := newFixture(t, config{options: Options{
+		f := newFixture(t, config{options: nodeapi.Options{
 			Rules:             guarded,
 			OnNeedsCatchUp:    func() { calls = append(calls, "OnNeedsCatchUp") },
 			OnMajorityMissing: func() { calls = append(calls, "OnMajorityMissing") },

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/quorumlock/redlock/internal/nodeapi"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/driver"
 	"github.com/quorumlock/redlock/internal/test/require"
@@ -97,7 +98,7 @@ func (l *warningLog) requireOnly(t *testing.T, want ...error) {
 // newWarnedFixture returns a pooled node with the restart guard, which is connected to master "a", and its warnings.
 func newWarnedFixture(t *testing.T, address *fakeClient) (f *fixture, warnings *warningLog) {
 	warnings = new(warningLog)
-	options := Options{Rules: guarded, OnReplicas: warnings.add}
+	options := nodeapi.Options{Rules: guarded, OnReplicas: warnings.add}
 	f = newFixture(t, config{options: options, target: driver.Target{Pooled: true}, address: address}, newReplicatedMaster())
 	f.mustConnect()
 	return f, warnings
@@ -129,7 +130,7 @@ func TestPooledNodeFollowsOnlyItsOwnAddress(t *testing.T) {
 func TestPooledNodeWarnsIfItsAddressSwitchedBeforeItConnected(t *testing.T) {
 	runInBubble(t, "the old master has only a backlog", func(t *testing.T) {
 		var warnings warningLog
-		options := Options{Rules: guarded, OnReplicas: warnings.add}
+		options := nodeapi.Options{Rules: guarded, OnReplicas: warnings.add}
 		address := &fakeClient{route: []*fakeRedis{newPromotedReplica()}}
 		oldMaster := newMaster("a").withReply("info replication", "role:master\nmaster_replid:a\nrepl_backlog_active:1\n")
 		f := newFixture(t, config{options: options, target: driver.Target{Pooled: true}, address: address}, oldMaster)
@@ -192,7 +193,7 @@ func TestWarningSaysIfTheClientCannotFollow(t *testing.T) {
 	} {
 		runInBubble(t, name, func(t *testing.T) {
 			var warning error
-			tt.cfg.options = Options{Rules: guarded, OnReplicas: func(_ string, err error) { warning = err }}
+			tt.cfg.options = nodeapi.Options{Rules: guarded, OnReplicas: func(_ string, err error) { warning = err }}
 			newFixture(t, tt.cfg, newReplicatedMaster()).mustConnect()
 			require.ErrorIs(t, warning, errHasReplicas)
 			require.Equal(t, "advice", strings.Contains(warning.Error(), "pass the underlying *redis.Client"), tt.wantAdvice)

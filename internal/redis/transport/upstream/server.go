@@ -5,8 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorumlock/redlock/internal/nodeapi/peers"
-	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/internal/nodeapi"
 	"github.com/quorumlock/redlock/internal/redis/driver"
 )
 
@@ -21,19 +20,7 @@ type Options struct {
 	// HedgeInterval is how long [Server.ConnectWithHedges] waits before it starts each additional handshake.
 	HedgeInterval time.Duration
 
-	// The remaining fields are copied from nodeapi.Options, which documents them.
-
-	protocol.Rules
-	Name              string
-	Timeout           time.Duration
-	StallTimeout      time.Duration
-	Peers             *peers.Group
-	OnNeedsCatchUp    func()
-	OnMajorityMissing func()
-	OnNewEpoch        func()
-	OnEvictionPolicy  func(addr string, err error)
-	OnReplicas        func(addr string, err error)
-	OnMiniredis       func(addr string)
+	nodeapi.Options
 }
 
 // common holds the dependencies that a Server shares with its components. It has no pointer to the Server, so a

@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/nodeapi"
 	"github.com/quorumlock/redlock/internal/nodeapi/peers"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/driver"
@@ -23,7 +24,7 @@ type subscriber struct {
 }
 
 func newSubscriber(t *testing.T) *subscriber {
-	s := &subscriber{fixture: newFixture(t, config{options: Options{Peers: peers.NewGroup()}}, newMaster("a"))}
+	s := &subscriber{fixture: newFixture(t, config{options: nodeapi.Options{Peers: peers.NewGroup()}}, newMaster("a"))}
 	s.mustConnect()
 	stop, ok := s.server.Listen("locker", func(protocol.Message) { s.messages.Add(1) }, s.working.Store)
 	require.Equal(t, "Listen succeeded", ok, true)
@@ -40,7 +41,7 @@ func (s *subscriber) publish(text string) {
 
 // deliverEcho publishes the echo, and then answers its request. A server grants that request if it has a subscriber.
 func (s *subscriber) deliverEcho(vote quorum.Vote) {
-	s.publish(protocol.EchoOf(&s.echo.req).Text)
+	s.publish(protocol.ParametersOf[protocol.Echo](&s.echo.req).Text)
 	s.echo.onReply(protocol.Reply{Vote: vote})
 	synctest.Wait()
 }
