@@ -88,6 +88,7 @@ func (f *fixture) run(schedule func(*fixture), controlActive bool) []check.Findi
 	records, err := f.Run(f.t.Context(), func() {
 		operator, _ := f.newLocker()
 		f.Bootstrap(operator)
+		f.RequireNoError(operator.Close()) // It would start quarantines and catch-ups that a schedule does not expect.
 		// Bootstrap sets the token floor a minute ahead of the clocks. Lowering the floor simulates an older
 		// fleet, in which the clocks of the clients determine the tokens.
 		f.shiftEpoch(epochTokenFloor, -time.Minute.Microseconds(), allNodes...)
@@ -135,6 +136,9 @@ func (f *fixture) newLocker() (*redlock.Locker, links) {
 		f.links = append(f.links, l)
 		clients = append(clients, fakenode.Client(func(options nodeapi.Options) nodeapi.Node {
 			options.Lag = f.Lag
+			// A Locker raises its MaxTTL to the minimum quarantine, up to 10 s. With the short times of the schedules, that
+			// would hide bugs that appear when the minimum quarantine is above the MaxTTL.
+			options.MaxTTL = f.MaxTTL
 			if f.distant != nil && i == nodeCount-1 {
 				options.StallTimeout = ttl / 2
 				l.Node = transport.NewRouter(f.distant, options)

@@ -86,6 +86,15 @@ func (ls links) holdBackMessages(nodes ...int) {
 	ls.configure(func(l *link) { l.holdsMessages = true }, nodes...)
 }
 
+// disconnect permanently cuts the client off from all nodes. Unlike partition, it also stops the periodic checks, so the
+// client neither notices that a node has lost its data, nor helps it to recover.
+func (ls links) disconnect() {
+	ls.partition()
+	for _, l := range ls {
+		l.Node.Close()
+	}
+}
+
 // deliverHeldBack delivers the requests and messages that were held back, and stops holding back new ones.
 func (ls links) deliverHeldBack() {
 	var waiting []func()

@@ -31,6 +31,7 @@ var longLockSchedules = schedules{
 		a, b := f.newTwoClients()
 		a.partition(1, 2)
 		a.MustLock(longLease)
+		a.disconnect()
 		f.flush(3)
 		b.WithTimeout(catchUpTime).AttemptLock(plain)
 	},
@@ -39,6 +40,7 @@ var longLockSchedules = schedules{
 		a, b := f.newTwoClients()
 		a.partition(1, 2)
 		a.MustLock(longLease)
+		a.disconnect()
 		f.flush(3)
 		b.WithTimeout(catchUpTime).RequireLockFails(plain)
 		f.flush(4)
@@ -48,6 +50,7 @@ var longLockSchedules = schedules{
 		a, b := f.newTwoClients()
 		a.partition(4, 5)
 		f.RequireNoError(f.extendToLongTTL(a.MustLock(lease)))
+		a.disconnect()
 		f.flush(3)
 		b.WithTimeout(catchUpTime).AttemptLock(plain)
 	},
@@ -59,7 +62,7 @@ var longLockSchedules = schedules{
 		hold := a.MustLock(plain)
 		f.eachClient(func(ls links) { ls.dropRequests(hasOp(protocol.OpCatchUp), 3) })
 		f.simulateRestartWithData(3)
-		time.Sleep(catchUpTime)
+		time.Sleep(catchUpTime + nodeTimeout*5/4) // The catch-up that the last periodic check started has timed out.
 		a.configure(func(l *link) { l.blockAt = hasOp(protocol.OpExtend) }, 1, 2)
 		f.Background.Go(func() { _ = f.extendToLongTTL(hold) }) // The unmodified library finds no majority.
 		time.Sleep(nodeTimeout / 4)
@@ -67,7 +70,7 @@ var longLockSchedules = schedules{
 		b.WithTimeout(nodeTimeout / 2).RequireLockFails(plain) // This attempt starts the catch-up.
 		a.deliverHeldBack()
 		time.Sleep(nodeTimeout / 4)
-		a.partition()
+		a.disconnect()
 		b.WithTimeout(2 * ttl).AttemptLock(plain)
 	},
 	// Only the unreachable nodes 1 and 2 still have the lock. Nodes 4 and 5 know that long locks are in use, because
@@ -76,7 +79,8 @@ var longLockSchedules = schedules{
 		a, b := f.newTwoClients()
 		a.WithName("other").MustLock(longLease)
 		a.mustLockOnFirstThreeNodes(longLease)
-		f.eachClient(func(ls links) { ls.partition(1, 2) })
+		a.disconnect()
+		b.partition(1, 2)
 		f.flush(3)
 		b.WithTimeout(2 * catchUpTime).AttemptLock(plain)
 	},
@@ -100,9 +104,8 @@ var longLockSchedules = schedules{
 		}
 		f.recordLeftovers()
 	},
-	// A Locker learns from its nodes that no majority votes only if it has created those nodes itself.
 	"loss of a long lock unseen": func(f *fixture) {
-		hold := f.NewActor(workload.Redlock{Locker: f.lockerWithoutLinks()}).MustLock(longLease)
+		hold := f.newClient().MustLock(longLease)
 		b := f.newClient()
 		f.Go(func() {
 			<-hold.Held.Context().Done()
@@ -116,6 +119,7 @@ var longLockSchedules = schedules{
 func oneNodeLosesLongLock(f *fixture) {
 	a, b := f.newTwoClients()
 	a.mustLockOnFirstThreeNodes(longLease)
+	a.disconnect()
 	f.flush(3)
 	b.WithTimeout(catchUpTime).AttemptLock(plain)
 }

@@ -67,6 +67,8 @@ var majoritySchedules = schedules{
 		a, b := f.newTwoClients()
 		a.MustLock(plain)
 		a.configure(func(l *link) { l.replyDelay = nodeTimeout / 10 }, 1, 2, 3) // The nodes that will refuse reply last.
+		// A repair could restore the lock before b asks for it.
+		a.dropRequests(func(r protocol.Request) bool { return r.Repair }, 1, 2, 3)
 		f.restartEmpty(1, 2, 3)
 		b.WithTimeout(5 * ttl).MustLock(plain)
 	},

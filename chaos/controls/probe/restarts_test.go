@@ -7,6 +7,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/procs"
 	"github.com/quorumlock/redlock/chaos/workload"
+	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/redlock"
 )
 
@@ -49,12 +50,16 @@ var restartSchedules = schedules{
 	},
 	"MaxTTL not learnt": func(f *fixture) {
 		f.MinQuarantine, f.Fencing = shortTTL, false
-		f.newClient().mustLockOnFirstThreeNodes(lease)
+		f.lockAndDisconnect()
 		f.flush(3)
+		// A client that reaches only node 3 starts the quarantine. Any other would know the MaxTTL of the fleet.
+		f.MaxTTL = shortTTL
+		f.newNode(f.db(3)).Send(protocol.Acquire{Key: "other", Value: "v", TTL: shortTTL}.Request(), nil)
+		time.Sleep(nodeTimeout)
 		f.attemptLockWithShortTTLClient()
 	},
 	"no least quarantine": func(f *fixture) {
-		f.newClient().mustLockOnFirstThreeNodes(lease)
+		f.lockAndDisconnect()
 		f.flush(allNodes...)
 		f.attemptLockWithShortTTLClient()
 	},
@@ -64,6 +69,8 @@ var restartSchedules = schedules{
 		a.mustLockOnFirstThreeNodes(lease)
 		_, err := a.locker.SetMaxTTL(f.Ctx, shortTTL)
 		f.RequireNoError(err)
+		time.Sleep(nodeTimeout) // The slowest node gets the new MaxTTL.
+		a.disconnect()
 		f.flush(3)
 		f.attemptLockWithShortTTLClient()
 	},
@@ -74,6 +81,7 @@ var restartSchedules = schedules{
 		_, err := a.locker.SetMaxTTL(f.Ctx, shortTTL)
 		f.RequireNoError(err)
 		time.Sleep(ttl/8 + nodeTimeout) // All clients learn the new MaxTTL.
+		a.disconnect()
 		f.flush(allNodes...)
 		b.WithTimeout(2 * ttl).MustLock(workload.How{Lease: shortTTL})
 	},
@@ -113,6 +121,7 @@ var restartSchedules = schedules{
 		f.checks.Progress = true
 		a := f.newClient()
 		a.MustLock(plain).Unlock()
+		time.Sleep(nodeTimeout) // A request that is still in flight would notice the restart.
 		f.restartEmpty(allNodes...)
 		time.Sleep(2 * ttl) // No client asks for a lock during this time.
 		a.WithTimeout(2 * ttl).MustLock(plain)
@@ -132,6 +141,13 @@ var restartSchedules = schedules{
 // shortTTL is the TTL of a client that is configured differently from the fleet.
 const shortTTL = ttl / 4
 
+// lockAndDisconnect leaves a lease on nodes 1 to 3, and no client that knows the settings of the fleet.
+func (f *fixture) lockAndDisconnect() {
+	a := f.newClient()
+	a.mustLockOnFirstThreeNodes(lease)
+	a.disconnect()
+}
+
 // attemptLockWithShortTTLClient starts a client that has a short TTL and knows nothing about the fleet. The client
 // waits for the lock for most of the fleet's TTL.
 func (f *fixture) attemptLockWithShortTTLClient() {
@@ -142,7 +158,7 @@ func (f *fixture) attemptLockWithShortTTLClient() {
 // restartFromOldSnapshots simulates a restart of all nodes from a snapshot taken before the lock was acquired.
 func restartFromOldSnapshots(f *fixture) {
 	f.MinQuarantine = shortTTL
-	f.newClient().mustLockOnFirstThreeNodes(lease)
+	f.lockAndDisconnect()
 	f.simulateRestartWithData(allNodes...)
 	for _, n := range allNodes {
 		f.RequireNoError(f.db(n).Del(f.Ctx, lockName).Err())

@@ -51,10 +51,15 @@ var tokenSchedules = schedules{
 			lockAndUnlockOther(observer)
 			time.Sleep(ttl + nodeTimeout)
 		}
+		for _, other := range []client{b, c, d} {
+			other.dropRequests(hasOp(protocol.OpCatchUp), 5)
+		}
 		a.configure(func(l *link) { l.blockAt = hasOp(protocol.OpCatchUp) }, 5)
 		flushAndWaitOutQuarantine(a)
 		lockAndUnlockOther(a)
-		lockAndUnlockOther(b)
+		b.heal(5)
+		time.Sleep(ttl / 4) // The next periodic check of b starts its catch-up.
+		b.dropRequests(hasOp(protocol.OpCatchUp), 5)
 		f.Require(len(a.links[4].heldBack) > 0, "client 1 sends the token floor to node 5")
 		c.partition(3, 4)
 		c.configure(func(l *link) { l.clientClockLead = 30 * time.Second })
@@ -63,6 +68,7 @@ var tokenSchedules = schedules{
 		flushAndWaitOutQuarantine(b)
 		a.deliverHeldBack()
 		time.Sleep(nodeTimeout)
+		d.heal(5)
 		d.dropRequests(hasOp(protocol.OpAcquire), 1, 2)
 		d.WithTimeout(ttl).MustLock(plain)
 	},
@@ -70,6 +76,8 @@ var tokenSchedules = schedules{
 		a, b := f.newTwoClients()
 		a.configure(func(l *link) { l.clientClockLead = 50 * time.Second })
 		a.mustLockOnFirstThreeNodes(plain).Unlock()
+		time.Sleep(nodeTimeout) // The release reaches all nodes.
+		a.disconnect()
 		f.flush(3)
 		b.partition(1, 2)
 		b.WithTimeout(3 * ttl).MustLock(plain)
@@ -106,9 +114,13 @@ var tokenSchedules = schedules{
 		for range 3 {
 			a.mustLockOnFirstThreeNodes(plain).Unlock()
 		}
+		time.Sleep(nodeTimeout) // The release reaches all nodes.
+		a.disconnect()
+		c.partition()
 		f.flush(3)
 		b.partition(1, 2, 4, 5)
 		b.WithTimeout(2 * ttl).RequireLockFails(plain)
+		c.heal()
 		c.partition(1, 2)
 		c.WithTimeout(3 * ttl).MustLock(plain)
 	},

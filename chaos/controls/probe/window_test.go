@@ -55,6 +55,7 @@ const (
 // clientOfDistantServer returns a client that has measured its round trip to the last node and loaded scripts there.
 func (f *fixture) clientOfDistantServer() (client, *distantServer) {
 	f.distant = &distantServer{db: f.db(nodeCount)}
+	created := time.Now()
 	a := f.newClient()
 	for range 2 {
 		hold := a.MustLock(plain)
@@ -62,8 +63,9 @@ func (f *fixture) clientOfDistantServer() (client, *distantServer) {
 		hold.Unlock()
 		time.Sleep(nodeTimeout * 5 / 2)
 	}
-	// The node checks its server every 250 ms. The next batches have to fall between two checks.
-	time.Sleep(distantRoundTrip)
+	// The next batches have to fall between two periodic checks.
+	const checkInterval = 250 * time.Millisecond
+	time.Sleep(checkInterval - time.Since(created)%checkInterval + distantRoundTrip)
 	return a, f.distant
 }
 
