@@ -61,6 +61,16 @@ func TestTheQuarantineOfNewNodesBeginsWithAnOpenLocker(t *testing.T) {
 	})
 }
 
+// Bootstrap would take any key in a nested namespace for a lock, so an idle Locker must leave an empty server empty.
+func TestBootstrapSucceedsWhileALockerInANestedNamespaceIsIdle(t *testing.T) {
+	freshNodes(1).run(t, func(c *client) {
+		c.assertNoError(c.Close())
+		c.newDirectClient(redlock.WithNamespace("shop:"))
+		time.Sleep(3500 * ms)
+		c.assertNoError(c.newDirectClient().Bootstrap(background))
+	})
+}
+
 // The time for which a Locker has watched a new node counts toward its quarantine (the head start), but a data loss
 // requires a full quarantine. The node is not watched while it has an epoch key, so the loss falls between two checks
 // that both find it new.

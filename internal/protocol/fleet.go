@@ -73,6 +73,8 @@ type Admit struct {
 	ExpectEpoch bool
 	// GivesHeadStart lets the time from now on count towards the quarantine of a node that gets no epoch record.
 	GivesHeadStart bool
+	// WatchRecord is the latest [EpochStatus.WatchRecord] of the node. Only the node can interpret it.
+	WatchRecord string
 	// MinQuarantine is the shortest length of the quarantine.
 	MinQuarantine time.Duration
 	// LongestTTL is the longest TTL that any unlisted lock in the fleet may have, or 0 if the client does not know.

@@ -169,19 +169,23 @@ func TestWhenEmptyServerCountsAsDataLoss(t *testing.T) {
 	})
 }
 
-// Each periodic check of an empty server asks for a head start, even after an error.
+// Each periodic check of an empty server sends back the record that the server last returned, which shows how long the
+// server has been observed. An error does not discard the record.
 func TestTimeWatchedCountsTowardsTheFirstQuarantine(t *testing.T) {
 	t.Parallel()
 	runWithFakes(t, "guard watching", func(f *fakeFixture) {
-		f.master.stubReplies("admit", noEpoch, noEpoch, errOutOfMemory, noEpoch)
+		watched := []any{int64(0), int64(0), int64(0), int64(0), "record"}
+		f.master.stubReplies("admit", noEpoch, watched, errOutOfMemory, watched)
 		f.master.stubReplies("watch", noEpoch)
 		f.connectAndClearEvents()
 		f.run("sleep 3500ms")
-		admits := f.takeEvents("admit")
-		require.Equal(f.t, "requests", len(admits), 3)
-		for _, event := range admits {
-			require.Equal(f.t, "GivesHeadStart", protocol.ParametersOf[protocol.Admit](&event.req).GivesHeadStart, true)
+		var records []string
+		for _, event := range f.takeEvents("admit") {
+			admit := protocol.ParametersOf[protocol.Admit](&event.req)
+			require.Equal(f.t, "GivesHeadStart", admit.GivesHeadStart, true)
+			records = append(records, admit.WatchRecord)
 		}
+		require.Equal(f.t, "the records", fmt.Sprintf("%q", records), `["" "record" "record"]`)
 		f.run("told -> none")
 	})
 }

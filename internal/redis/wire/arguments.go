@@ -152,6 +152,7 @@ func admitArguments(c *argumentCodec, admit *protocol.Admit) {
 	c.evictionStateArgument()
 	c.millisArgument(&admit.LongestTTL)
 	c.boolArgument(&admit.GivesHeadStart)
+	c.stringArgument(&admit.WatchRecord)
 }
 
 func surveyArguments(c *argumentCodec, survey *protocol.Survey) {

@@ -49,7 +49,7 @@ var fullRequests = []struct {
 	{protocol.SetMaxTTL{MaxTTL: minute}, sentSettings{layout: true, eviction: true}},
 	{protocol.Watch{ExpectEpoch: true}, sentSettings{layout: true, eviction: true}},
 	{protocol.Admit{
-		ExpectEpoch: true, GivesHeadStart: true, MinQuarantine: second, LongestTTL: minute, ClientUnixMillis: 9,
+		ExpectEpoch: true, GivesHeadStart: true, WatchRecord: "w", MinQuarantine: second, LongestTTL: minute, ClientUnixMillis: 9,
 	}, sentSettings{layout: true, eviction: true, lag: true}},
 	{protocol.ReadLongLocks{Cursor: "7", Placeholders: true, MaxBytes: 8}, sentSettings{layout: true, eviction: true}},
 	{protocol.CopyPlaceholders{

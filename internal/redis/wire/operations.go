@@ -189,7 +189,7 @@ var operations = [protocol.OpCount]operation{
 		script:      newScript(voteLua, placeholdersLua, include("epoch-records", "head-start", "report-status", "token-floor", "start-quarantine")),
 		keys:        []keyKind{epochKey, identityKey, countersKey},
 		arguments:   typed(admitArguments),
-		parseResult: parseEpochStatus,
+		parseResult: parseAdmit,
 	},
 	protocol.OpReadLongLocks: {
 		script:      newScript(voterLua, include("readers", "queue-key", "derived-keys", "long-lock-list", "barrier", "list-entries", "read-long-locks")),

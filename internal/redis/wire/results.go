@@ -242,6 +242,15 @@ func parseEpochStatus(_ *protocol.Request, result any) (reply protocol.Reply, ok
 	return status.Reply(), ok
 }
 
+func parseAdmit(req *protocol.Request, result any) (reply protocol.Reply, ok bool) {
+	var status protocol.EpochStatus
+	hasText := unpackList(result, &status.MaxTTL, &status.Votes, &status.LongestTTL, &status.LongLockTTL, &status.WatchRecord)
+	if hasText && status.MaxTTL == 0 {
+		return status.Reply(), true
+	}
+	return parseEpochStatus(req, result)
+}
+
 // WhyNodeAbstains returns the reason why a node does not vote, given the result of a Watch or an Admit. It returns nil
 // if the node votes. A node without an epoch does not.
 func WhyNodeAbstains(result any, rules *protocol.Rules) error {

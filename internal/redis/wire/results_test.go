@@ -61,6 +61,7 @@ var resultsInFull = []struct {
 	{protocol.OpWatch, list(2, 1, 3, 4, "7"), protocol.EpochStatus{Votes: true, MaxTTL: 2 * ms, LongestTTL: 3 * ms, LongLockTTL: 4 * ms, Floor: 7}.Reply()},
 	{protocol.OpWatch, list(2, 0, 3, 0, list("behind")), protocol.EpochStatus{MaxTTL: 2 * ms, LongestTTL: 3 * ms}.Reply()},
 	{protocol.OpAdmit, list(2, 1, 3, 0, "7"), protocol.EpochStatus{Votes: true, MaxTTL: 2 * ms, LongestTTL: 3 * ms, Floor: 7}.Reply()},
+	{protocol.OpAdmit, list(0, 0, 0, 0, "7"), protocol.EpochStatus{WatchRecord: "7"}.Reply()},
 	{protocol.OpSurvey, list("id", "valid", "8", 2, 4), protocol.SurveyReply{
 		Identity: "id", State: protocol.StateValid, Now: 8, MaxTTL: 2 * ms, LongLockTTL: 4 * ms,
 	}.Reply()},

@@ -6,7 +6,7 @@ import "github.com/quorumlock/redlock/internal/protocol"
 const watchLife = 3000
 
 // watchRecord records since when clients have watched a server without an epoch; see head-start.lua. Its times are in
-// ms.
+// ms. The model always stores the record on the server, as the scripts do if the database is not empty.
 type watchRecord struct {
 	identity string
 	lag      int64

@@ -23,6 +23,8 @@ type guard struct {
 	everUsedForLocks atomic.Bool
 	// knownFloor is the token floor with which the node was last seen to vote, or 0. It tells one epoch from the next.
 	knownFloor atomic.Uint64
+	// watchRecord is the latest protocol.EpochStatus.WatchRecord, or nil.
+	watchRecord atomic.Pointer[string]
 }
 
 // RecordUseForLocks records that a lock was requested on this node. From then on, an empty server is assumed to have
@@ -80,12 +82,16 @@ func (g *guard) sendAdmit(ctx context.Context, conn *Conn, req *protocol.Request
 
 // newAdmit returns the request that starts the server's quarantine if it needs one.
 func (g *guard) newAdmit() protocol.Admit {
-	return protocol.Admit{
+	admit := protocol.Admit{
 		ExpectEpoch:      g.missingEpochMeansDataLoss(),
 		MinQuarantine:    g.options.MinQuarantine,
 		LongestTTL:       g.epochs.LongestTTL(),
 		ClientUnixMillis: uint64(time.Now().UnixMilli()),
 	}
+	if record := g.watchRecord.Load(); record != nil {
+		admit.WatchRecord = *record
+	}
+	return admit
 }
 
 // missingEpochMeansDataLoss reports whether a server that lacks the epoch key should be treated as having lost its

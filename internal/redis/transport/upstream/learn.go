@@ -34,6 +34,10 @@ func (s *Server) learnFromReplyLocked(req *protocol.Request, reply *protocol.Rep
 	s.guard.startQuarantineIfNeededLocked(req, reply.Err)
 	s.reconnectIfUnusableLocked(reply.Err)
 	s.sentinel.reconnectIfReplicasLeftLocked(reply.Err, now)
+	if req.Op == protocol.OpAdmit && reply.Err == nil {
+		record := protocol.EpochStatusOf(reply).WatchRecord
+		s.guard.watchRecord.Store(&record)
+	}
 }
 
 // reconnectIfUnusableLocked drops the connection if a reply suggests that its login has expired, or that its server

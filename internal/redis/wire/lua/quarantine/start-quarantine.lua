@@ -14,8 +14,9 @@
 -- ARGV[7]     the eviction state; see evictions.lua
 -- ARGV[8]     the longest TTL in ms that any unlisted lock may have, as far as the client knows, or 0
 -- ARGV[9]     '1' to watch a node that gets no epoch; see head-start.lua
--- Result      what report_status returns; or {0, 0, 0, 0} without an epoch; or the abstention 'replica' or
---             'config' of check_vote
+-- ARGV[10]    the watch record that the client has kept, or ''
+-- Result      what report_status returns; or without an epoch {0, 0, 0, 0}, which a watch record for the
+--             client to keep may follow; or the abstention 'replica' or 'config' of check_vote
 
 local abstention, old_epoch = check_vote(KEYS[1], ARGV[2], ARGV[7], true)
 local reason = abstention and abstention[1]
@@ -31,12 +32,13 @@ local now = read_clock_ms()
 local start, client_start = now, ARGV[6]
 if redis.call('EXISTS', KEYS[1]) == 0 then
   local watch = name_watch(identity, ARGV[5])
-  start, client_start = read_watch_start(KEYS[2], watch, now, ARGV[6])
+  start, client_start = read_watch_start(KEYS[2], ARGV[10], watch, now, ARGV[6])
   if ARGV[4] ~= '1' then
+    local no_epoch = {0, 0, 0, 0}
     if ARGV[9] == '1' then
-      continue_watch(KEYS[2], watch, start, client_start)
+      no_epoch[5] = continue_watch(KEYS[2], watch, start, client_start, now)
     end
-    return {0, 0, 0, 0}
+    return no_epoch
   end
 end
 local old_sentinel = read_sentinel_record('%x+')
