@@ -165,6 +165,7 @@ func (c *Claim) unconfirmedError(ctx context.Context, reason error) error {
 func (c *Claim) CheckReleased(ctx context.Context) (bool, error) {
 	group := c.registry.group
 	req := protocol.CheckHolder{Key: c.Key(), Value: c.Value()}.Request()
+	req.TTL = c.ttl() // A stalled node is not worth a longer wait than for the lock itself.
 	t, err := group.Gather(ctx, req)
 	if err != nil {
 		return false, err

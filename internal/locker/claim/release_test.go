@@ -246,6 +246,19 @@ func TestSlowNodeMayDeferAReleaseOnlyWhileTheLockerIsOpen(t *testing.T) {
 	}
 }
 
+// The caller of Lock.Released must not wait for an unresponsive node much longer than the lock itself would.
+func TestCheckReleasedWaitsForAStalledNodeByTheTTLOfItsLock(t *testing.T) {
+	runWithNodes(t, "a short TTL", 1, func(f *fixture) {
+		c := f.holdOnAllNodes(900 * time.Millisecond)
+		startCall(func() error {
+			_, err := c.CheckReleased(f.Context())
+			return err
+		})
+		require.Equal(f, "stall timeout", f.nodes[0].takeRequests()[0].StallTimeout.Limit, 300*time.Millisecond)
+		f.answer("G")
+	})
+}
+
 // Each key lists the value on each node, with "-" for none and "?" for a timeout. The two expected booleans say whether
 // the lock counts as released, and whether the check succeeded.
 func TestCheckReleasedCountsTheValueThatAResumeReplaces(t *testing.T) {

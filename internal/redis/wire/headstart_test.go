@@ -80,8 +80,8 @@ func (w *watcher) headStart() time.Duration {
 	return w.now.Sub(epoch.Admitted)
 }
 
-// Watching a new server shortens its quarantine by a head start. It must not create a key, because Bootstrap in the
-// oldest clients rejects a non-empty database.
+// Watching a new server shortens its quarantine by a head start. It must not create a key, because a Bootstrap in an
+// enclosing namespace would take that for a lock.
 func TestAWatchLeavesAnEmptyDatabaseEmpty(t *testing.T) {
 	t.Parallel()
 	w := newWatcher(t, longAfterSave)

@@ -21,7 +21,7 @@ end
 redis.call('DEL', KEYS[2] .. ':')
 if tonumber(old_max_ttl) > tonumber(ARGV[1]) then
   if not epoch.floor then
-    -- A catch-up of the previous release may compute the quarantine anew from the TTL record.
+    -- A catch-up by a client of b57d51e3 may compute the quarantine anew from the TTL record.
     -- So the old MaxTTL must stay there until the quarantine ends.
     local quarantine_end = math.min(epoch.admitted, read_clock_ms()) + epoch.quarantine
     redis.call('ZADD', ttls_key, 'GT', string.format('%.0f', quarantine_end), old_max_ttl)
