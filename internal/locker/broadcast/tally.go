@@ -133,9 +133,7 @@ func (t Tally) TimeUntilFree() time.Duration {
 	var expiries []time.Duration
 	for i, vote := range t.Votes {
 		reply := &t.Replies[i]
-		// A reply reports an expiry if it names a holder. A semaphore's reply names none, and is recognized by
-		// containing the node's time.
-		reportsExpiry := (reply.Holder != "" || reply.Now > 0) && reply.Left >= 0
+		reportsExpiry := (reply.Holder != "" || reply.ListsSlots) && reply.Left >= 0
 		if vote == quorum.Refused && reportsExpiry {
 			expiries = append(expiries, reply.Left)
 		}

@@ -78,7 +78,7 @@ func TestTimeUntilFree(t *testing.T) {
 		return protocol.Reply{Vote: quorum.Refused, Holder: "other", Left: left}
 	}
 	fullFor := func(left time.Duration) protocol.Reply {
-		return protocol.Reply{Vote: quorum.Refused, Now: 1, Left: left}
+		return protocol.Reply{Vote: quorum.Refused, ListsSlots: true, Left: left}
 	}
 	failedWithHolder := protocol.Reply{Vote: quorum.Unknown, Holder: "other", Left: s}
 	for title, row := range map[string]struct {

@@ -25,5 +25,6 @@ func echoArguments(c *argumentCodec, echo *protocol.Echo) {
 func parseSlots(req *protocol.Request, result any) (reply protocol.Reply, ok bool) {
 	ok = unpackList(result, &reply.Left, &reply.Free, &reply.HasSpareSlots)
 	reply.Vote = protocol.GrantedIf(len(reply.Free) > 0)
+	reply.ListsSlots = true
 	return reply, ok && slotsInRange(reply.Free, req.Slots)
 }

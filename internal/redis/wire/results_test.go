@@ -44,8 +44,8 @@ var resultsInFull = []struct {
 	{protocol.OpAcquireAll, list(5, "x", 2), protocol.Reply{Vote: quorum.Refused, Left: 5 * ms, Holder: "x", Key: "b"}},
 	{protocol.OpExtend, list(-2, "", 1), protocol.Reply{Vote: quorum.Refused, State: protocol.StateBlank}},
 	{protocol.OpInspect, list(-1, "x", "r"), protocol.Reply{Vote: quorum.Granted, Left: -ms, Holder: "x", Readers: []string{"r"}}},
-	{protocol.OpSlots, list(5, list(0), 1), protocol.Reply{Vote: quorum.Granted, Left: 5 * ms, Free: []int{0}, HasSpareSlots: true}},
-	{protocol.OpSlots, list(5, list(), 0), protocol.Reply{Vote: quorum.Refused, Left: 5 * ms}},
+	{protocol.OpSlots, list(5, list(0), 1), protocol.Reply{Vote: quorum.Granted, Left: 5 * ms, Free: []int{0}, ListsSlots: true, HasSpareSlots: true}},
+	{protocol.OpSlots, list(5, list(), 0), protocol.Reply{Vote: quorum.Refused, Left: 5 * ms, ListsSlots: true}},
 	{protocol.OpScan, list("7", "k"), protocol.ScanReply{Keys: []string{"k"}, More: true, Cursor: "7"}.Reply()},
 	{protocol.OpScan, list("0", "k"), protocol.ScanReply{Keys: []string{"k"}}.Reply()},
 	{protocol.OpPoll, list("8", "7", 5, "x", list(0), list("1|w", "6"), list("k", "v")), protocol.PollReply{
