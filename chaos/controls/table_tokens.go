@@ -54,7 +54,7 @@ var tokenControls = []Control{
 		Search: sim,
 		Edits: []Edit{
 			replace("internal/locker/fleet/catchupjob.go",
-				"floorFromClocks(latestClock, max(others.highestCounter, own.HighestCounter))",
+				"floorFromClocks(latestClock, max(others.highestCounter, own.TokenBound))",
 				"latestClock"),
 		},
 	},

@@ -4,10 +4,10 @@
 // returns the [Request] in which every operation is sent to a node.
 //
 // [Reply] is the flat envelope for all replies. If an operation gives its fields a special meaning, a typed reply such
-// as [MarkReply] names them, and its Reply method fills the envelope. A [Message] is a notification that a node publishes.
+// as [EpochStatus] names them, and its Reply method fills the envelope. A [Message] is a notification that a node publishes.
 //
 // A field that many types share is documented once: at [Acquire] or [Release] for a holder's requests, and at
-// [MarkReply] for replies.
+// [EpochStatus] for replies.
 //
 // Package wire turns requests into calls of Lua scripts, and their results into replies.
 package protocol

@@ -7,7 +7,7 @@ import (
 // This file has the operations that decide whether a node may vote (R9, R10).
 
 // Mark is a request that reads a node's highest token counter, its clock and its MaxTTL. They are needed
-// to let another node vote again after its quarantine; see [MarkReply].
+// to let another node vote again after its quarantine; see [EpochStatus].
 type Mark struct{}
 
 func (Mark) Request() Request {

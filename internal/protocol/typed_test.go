@@ -43,7 +43,6 @@ func assertReplyRoundTrip[T interface{ Reply() Reply }](t *testing.T, read func(
 // Converting a typed reply to the generic Reply and back must preserve every field.
 func TestTypedRepliesRoundTrip(t *testing.T) {
 	t.Parallel()
-	assertReplyRoundTrip(t, MarkReplyOf)
 	assertReplyRoundTrip(t, EpochStatusOf)
 	assertReplyRoundTrip(t, SurveyReplyOf)
 }

@@ -205,7 +205,7 @@ func TestForceBootstrapKeepsTheHighestCounterAndTheLongestMaxTTL(t *testing.T) {
 		voting, waiting := newVotingFleet(3), newStubFleet(3)
 		voting.nodes[1].mark.MaxTTL = time.Minute
 		waiting.nodes[0].endQuarantine()
-		waiting.nodes[1].mark.HighestCounter = microsFromNow(time.Hour)
+		waiting.nodes[1].mark.TokenBound = microsFromNow(time.Hour)
 		waiting.nodes[2].addLongLock("gone", 0)
 		require.NoError(t, ForceBootstrap(t.Context(), voting.Admin, waiting.Admin))
 		require.Equal(t, "Vouch requests in the group that votes", voting.countReceived(protocol.OpVouch), 0)

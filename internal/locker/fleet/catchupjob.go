@@ -113,7 +113,7 @@ type catchUpPlan struct {
 	answering []int
 
 	// marks has the state of each node that has answered.
-	marks []protocol.MarkReply
+	marks []protocol.EpochStatus
 }
 
 // planCatchUp queries all nodes, and computes the CatchUp request that lets node i vote again. It returns false
@@ -146,14 +146,14 @@ func (a *Admin) planCatchUp(i int) (catchUpPlan, bool) {
 	req.MaxTTL, req.MinQuarantine = longestTTLs(others.markReplies, isVoter)
 	if plan.tooFewVoters || nodeCount == 1 {
 		ownReply := a.askNode(i, protocol.Mark{}.Request())
-		own := protocol.MarkReplyOf(&ownReply)
-		if own.CaughtUp {
+		own := protocol.EpochStatusOf(&ownReply)
+		if own.Votes {
 			// Another client has already let the node vote again, and may have reached more of the other nodes.
 			return catchUpPlan{}, false
 		}
 		others.markReplies[i] = own
 		plan.isFirstRun = plan.allAnswered && a.looksNew(others.markReplies)
-		req.Floor = floorFromClocks(latestClock, max(others.highestCounter, own.HighestCounter))
+		req.Floor = floorFromClocks(latestClock, max(others.highestCounter, own.TokenBound))
 		// Too few nodes vote to rely on them alone, so use the longest TTL known to any node as the quarantine.
 		maxTTL, longestLock := longestTTLs(others.markReplies, isAnyNode)
 		req.MaxTTL = cmp.Or(req.MaxTTL, maxTTL)
@@ -174,8 +174,8 @@ func (a *Admin) planCatchUp(i int) (catchUpPlan, bool) {
 
 // looksNew reports whether neither the nodes' replies nor what this Locker has seen of them shows earlier use. The
 // counters of nodes that vote do not count, because the nodes of a new fleet catch up one after the other.
-func (a *Admin) looksNew(markReplies []protocol.MarkReply) bool {
-	hasOldCounters := func(mark protocol.MarkReply) bool { return !mark.CaughtUp && mark.HighestCounter > 0 }
+func (a *Admin) looksNew(markReplies []protocol.EpochStatus) bool {
+	hasOldCounters := func(mark protocol.EpochStatus) bool { return !mark.Votes && mark.TokenBound > 0 }
 	if slices.ContainsFunc(markReplies, hasOldCounters) {
 		return false
 	}
@@ -211,7 +211,7 @@ func (a *Admin) explainFloorFromClocks(plan catchUpPlan) error {
 
 // otherNodesSummary summarizes the token counters, clocks and states of all nodes except the one that is catching up.
 type otherNodesSummary struct {
-	markReplies    []protocol.MarkReply
+	markReplies    []protocol.EpochStatus
 	highestCounter uint64
 
 	// latestClock is the latest time that any of the nodes has reported, in microseconds.
@@ -245,9 +245,9 @@ func (a *Admin) readOtherNodes(i int) otherNodesSummary {
 		if hasAnswered {
 			others.answered = append(others.answered, other)
 		}
-		mark := protocol.MarkReplyOf(&reply)
+		mark := protocol.EpochStatusOf(&reply)
 		others.markReplies = append(others.markReplies, mark)
-		others.highestCounter = max(others.highestCounter, mark.HighestCounter)
+		others.highestCounter = max(others.highestCounter, mark.TokenBound)
 		others.latestClock = max(others.latestClock, mark.Now)
 		others.longLockTTL = max(others.longLockTTL, mark.LongLockTTL)
 		if hasAnswered || reply.Permanent && reply.Sent {
@@ -257,13 +257,13 @@ func (a *Admin) readOtherNodes(i int) otherNodesSummary {
 	return others
 }
 
-func isVoter(mark protocol.MarkReply) bool { return mark.CaughtUp }
+func isVoter(mark protocol.EpochStatus) bool { return mark.Votes }
 
-func isAnyNode(protocol.MarkReply) bool { return true }
+func isAnyNode(protocol.EpochStatus) bool { return true }
 
 // longestTTLs returns two maxima over the replies that include accepts: the MaxTTL, and the longest TTL that an
 // unlisted lock may have. The two differ for a while after the MaxTTL has been lowered.
-func longestTTLs(markReplies []protocol.MarkReply, include func(protocol.MarkReply) bool) (maxTTL, longestLock time.Duration) {
+func longestTTLs(markReplies []protocol.EpochStatus, include func(protocol.EpochStatus) bool) (maxTTL, longestLock time.Duration) {
 	for _, mark := range markReplies {
 		if include(mark) {
 			maxTTL = max(maxTTL, mark.MaxTTL)

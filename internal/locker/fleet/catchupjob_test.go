@@ -38,7 +38,7 @@ type catchUpCase struct {
 
 var catchUpCases = map[string]catchUpCase{
 	"the highest counter of the voters": {
-		size: 3, change: func(n []*stubNode) { n[1].mark.HighestCounter = microsFromNow(time.Second) },
+		size: 3, change: func(n []*stubNode) { n[1].mark.TokenBound = microsFromNow(time.Second) },
 		floorAhead: time.Second, maxTTL: quarantine, minQuarantine: quarantine,
 	},
 	"the latest clock": {
@@ -49,17 +49,17 @@ var catchUpCases = map[string]catchUpCase{
 		size: 5, change: func(n []*stubNode) {
 			n[1].mark.MaxTTL = time.Minute
 			n[2].mark.LongestTTL = 2 * time.Minute
-			n[3].mark = protocol.MarkReply{MaxTTL: time.Hour, LongestTTL: time.Hour}
+			n[3].mark = protocol.EpochStatus{MaxTTL: time.Hour, LongestTTL: time.Hour}
 		},
 		maxTTL: time.Minute, minQuarantine: 2 * time.Minute,
 	},
 	"too few voters": {
-		size: 3, change: func(n []*stubNode) { n[1].mark = protocol.MarkReply{MaxTTL: time.Hour, LongestTTL: 2 * time.Hour} },
+		size: 3, change: func(n []*stubNode) { n[1].mark = protocol.EpochStatus{MaxTTL: time.Hour, LongestTTL: 2 * time.Hour} },
 		floorAhead: time.Minute, maxTTL: quarantine, minQuarantine: 2 * time.Hour,
 		warning: "1 of the other nodes are known to have retained their fencing tokens (2 required)",
 	},
 	"no voter": {
-		size: 2, change: func(n []*stubNode) { n[1].mark = protocol.MarkReply{MaxTTL: time.Hour} },
+		size: 2, change: func(n []*stubNode) { n[1].mark = protocol.EpochStatus{MaxTTL: time.Hour} },
 		floorAhead: time.Minute, maxTTL: time.Hour, minQuarantine: quarantine,
 		warning: "0 of the other nodes are known",
 	},
@@ -75,7 +75,7 @@ var catchUpCases = map[string]catchUpCase{
 	},
 	"a single node with a counter just beyond the lead": {
 		size: 1, change: func(n []*stubNode) {
-			n[0].mark.HighestCounter = microsFromNow(time.Minute + time.Second)
+			n[0].mark.TokenBound = microsFromNow(time.Minute + time.Second)
 			n[0].mark.LongestTTL = time.Hour
 		},
 		floorAhead: time.Minute + 2*time.Second, maxTTL: quarantine, minQuarantine: time.Hour,

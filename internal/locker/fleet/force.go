@@ -116,7 +116,7 @@ func (a *Admin) nodesThatMayWaitForSilentOnes(ctx context.Context) (waiting []in
 	if err != nil || marks.Count(quorum.Unknown) == 0 || marks.Count(quorum.Granted) >= a.requiredVoters() {
 		return nil
 	}
-	hasLongLocks := func(reply protocol.Reply) bool { return protocol.MarkReplyOf(&reply).LongLockTTL > 0 }
+	hasLongLocks := func(reply protocol.Reply) bool { return protocol.EpochStatusOf(&reply).LongLockTTL > 0 }
 	if !slices.ContainsFunc(marks.Replies, hasLongLocks) {
 		return nil
 	}
@@ -140,7 +140,7 @@ type fleetReading struct {
 	// mayHaveLongLocks lists the nodes that have an entry or a note of a long lock.
 	mayHaveLongLocks []int
 	// marks has the state of each node.
-	marks []protocol.MarkReply
+	marks []protocol.EpochStatus
 }
 
 // readFleet reads all nodes. It reads the identities first: a node that restarts afterwards refuses its Vouch, so the
@@ -156,8 +156,8 @@ func (a *Admin) readFleet(ctx context.Context) (fleetReading, error) {
 	}
 	reading := fleetReading{admin: a, survey: survey, voting: marks.Count(quorum.Granted)}
 	for i, reply := range marks.Replies {
-		mark := protocol.MarkReplyOf(&reply)
-		reading.highestCounter = max(reading.highestCounter, mark.HighestCounter)
+		mark := protocol.EpochStatusOf(&reply)
+		reading.highestCounter = max(reading.highestCounter, mark.TokenBound)
 		reading.longestMaxTTL = max(reading.longestMaxTTL, mark.MaxTTL)
 		if mark.LongLockTTL > 0 {
 			reading.mayHaveLongLocks = append(reading.mayHaveLongLocks, i)

@@ -21,7 +21,7 @@ func (a *Admin) chooseSources(others otherNodesSummary) []int {
 	var voters, all []int
 	for i, mark := range others.markReplies {
 		all = append(all, i)
-		if mark.CaughtUp {
+		if mark.Votes {
 			voters = append(voters, i)
 		}
 	}

@@ -42,7 +42,7 @@ type placeholderPlan struct {
 }
 
 // newPlaceholderPlan takes the state of each node, and the indexes of the nodes that have answered.
-func newPlaceholderPlan(target int, marks []protocol.MarkReply, answering []int) placeholderPlan {
+func newPlaceholderPlan(target int, marks []protocol.EpochStatus, answering []int) placeholderPlan {
 	plan := placeholderPlan{target: target}
 	if marks[target].HasPlaceholders {
 		// The target may list placeholders that it has evicted, or whose ForceUnlock it has missed.
@@ -56,7 +56,7 @@ func newPlaceholderPlan(target int, marks []protocol.MarkReply, answering []int)
 		if marks[i].HasPlaceholders {
 			plan.sources = append(plan.sources, i)
 		}
-		if marks[i].CaughtUp {
+		if marks[i].Votes {
 			plan.voters = append(plan.voters, i)
 		}
 	}

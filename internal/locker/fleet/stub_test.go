@@ -46,7 +46,7 @@ type stubNode struct {
 	identity string
 	state    protocol.State
 	// mark is the reply to a Mark, without the time.
-	mark       protocol.MarkReply
+	mark       protocol.EpochStatus
 	clockAhead time.Duration
 	longLocks  []protocol.LongLock
 
@@ -95,7 +95,7 @@ func (n *stubNode) answer(req protocol.Request) protocol.Reply {
 		mark.Now = now
 		return mark.Reply()
 	case protocol.OpReadLongLocks:
-		return protocol.LongLockPage{Votes: n.mark.CaughtUp, Data: n.identity, Locks: n.longLocks}.Reply()
+		return protocol.LongLockPage{Votes: n.mark.Votes, Data: n.identity, Locks: n.longLocks}.Reply()
 	case protocol.OpSetMaxTTL:
 		reply := protocol.Reply{Vote: quorum.Granted, MaxTTL: n.mark.MaxTTL}
 		n.mark.MaxTTL = time.Duration(protocol.CeilMillis(req.TTL)) * time.Millisecond
@@ -108,14 +108,14 @@ func (n *stubNode) answer(req protocol.Request) protocol.Reply {
 
 func (n *stubNode) startVoting() {
 	n.state = protocol.StateValid
-	n.mark.CaughtUp = true
+	n.mark.Votes = true
 	n.mark.MaxTTL = cmp.Or(n.mark.MaxTTL, quarantine)
 }
 
 // endQuarantine leaves the node with only its catch-up to do.
 func (n *stubNode) endQuarantine() {
 	n.state = protocol.StateValid
-	n.mark.CaughtUp = false
+	n.mark.Votes = false
 }
 
 func (n *stubNode) addLongLock(key string, left time.Duration) {

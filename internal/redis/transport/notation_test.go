@@ -332,7 +332,7 @@ func outcomeOfReply(op protocol.Op, r protocol.Reply) outcome {
 		o.addIf(lock.Left == 0, "gone:", lock.Key, "=", lock.Value)
 	}
 	o.addIf(protocol.TombstoneOf(&r) == protocol.TombstoneOfForce, "forced")
-	o.numbers["long"] = protocol.MarkReplyOf(&r).LongLockTTL.Microseconds()
+	o.numbers["long"] = protocol.EpochStatusOf(&r).LongLockTTL.Microseconds()
 	return o
 }
 

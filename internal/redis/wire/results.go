@@ -225,8 +225,8 @@ func slotsInRange(slots []int, slotCount int) bool {
 }
 
 func parseMark(_ *protocol.Request, result any) (reply protocol.Reply, ok bool) {
-	var mark protocol.MarkReply
-	ok = unpackAtLeast(3, result, &mark.CaughtUp, &mark.HighestCounter, &mark.Now,
+	var mark protocol.EpochStatus
+	ok = unpackAtLeast(3, result, &mark.Votes, &mark.TokenBound, &mark.Now,
 		&mark.MaxTTL, &mark.LongestTTL, &mark.LongLockTTL, &mark.HasPlaceholders)
 	return mark.Reply(), ok
 }
@@ -238,7 +238,7 @@ func parseEpochStatus(_ *protocol.Request, result any) (reply protocol.Reply, ok
 		return unpackAtLeast(3, result, &status.MaxTTL, &status.Votes, &status.LongestTTL, &status.LongLockTTL,
 			detail, &status.HasPlaceholders)
 	}
-	ok = unpackWith(abstention) || unpackWith(&status.Floor)
+	ok = unpackWith(abstention) || unpackWith(&status.TokenBound)
 	return status.Reply(), ok
 }
 

@@ -55,12 +55,12 @@ var resultsInFull = []struct {
 	{protocol.OpPoll, list("8", 5, "x", "1|w", "1.5e+3"), protocol.PollReply{
 		Now: 8, NextExpiry: 5 * ms, Holder: "x", OtherEntries: []protocol.QueueEntry{{Waiter: "1|w", Ticket: 1500}},
 	}.Reply()},
-	{protocol.OpMark, list(1, "7", "8", 2, 3, 4), protocol.MarkReply{
-		CaughtUp: true, HighestCounter: 7, Now: 8, MaxTTL: 2 * ms, LongestTTL: 3 * ms, LongLockTTL: 4 * ms,
+	{protocol.OpMark, list(1, "7", "8", 2, 3, 4), protocol.EpochStatus{
+		Votes: true, TokenBound: 7, Now: 8, MaxTTL: 2 * ms, LongestTTL: 3 * ms, LongLockTTL: 4 * ms,
 	}.Reply()},
-	{protocol.OpWatch, list(2, 1, 3, 4, "7"), protocol.EpochStatus{Votes: true, MaxTTL: 2 * ms, LongestTTL: 3 * ms, LongLockTTL: 4 * ms, Floor: 7}.Reply()},
+	{protocol.OpWatch, list(2, 1, 3, 4, "7"), protocol.EpochStatus{Votes: true, MaxTTL: 2 * ms, LongestTTL: 3 * ms, LongLockTTL: 4 * ms, TokenBound: 7}.Reply()},
 	{protocol.OpWatch, list(2, 0, 3, 0, list("behind")), protocol.EpochStatus{MaxTTL: 2 * ms, LongestTTL: 3 * ms}.Reply()},
-	{protocol.OpAdmit, list(2, 1, 3, 0, "7"), protocol.EpochStatus{Votes: true, MaxTTL: 2 * ms, LongestTTL: 3 * ms, Floor: 7}.Reply()},
+	{protocol.OpAdmit, list(2, 1, 3, 0, "7"), protocol.EpochStatus{Votes: true, MaxTTL: 2 * ms, LongestTTL: 3 * ms, TokenBound: 7}.Reply()},
 	{protocol.OpAdmit, list(0, 0, 0, 0, "7"), protocol.EpochStatus{WatchRecord: "7"}.Reply()},
 	{protocol.OpSurvey, list("id", "valid", "8", 2, 4), protocol.SurveyReply{
 		Identity: "id", State: protocol.StateValid, Now: 8, MaxTTL: 2 * ms, LongLockTTL: 4 * ms,

@@ -51,7 +51,7 @@ func (g *guard) admit(ctx context.Context, conn *Conn) error {
 	g.epochs.RecordStatus(g.member, status)
 	if !g.everWorked.Load() {
 		// No lock rests on this node yet. Later changes of the epoch are left to the periodic check, which reports them.
-		g.knownFloor.Store(status.Floor)
+		g.knownFloor.Store(status.TokenBound)
 	}
 	if status.MaxTTL != 0 {
 		g.everUsedForLocks.Store(true) // The server has an epoch key. If that key ever vanishes, data was lost.

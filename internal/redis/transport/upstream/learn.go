@@ -75,7 +75,7 @@ func (s *Server) learnFromCheckLocked(reply *protocol.Reply, result wire.Result)
 		s.slot.followWatchLocked(abstention == nil)
 	}
 	if abstention == nil {
-		s.guard.noticeNewEpochLocked(protocol.EpochStatusOf(reply).Floor)
+		s.guard.noticeNewEpochLocked(protocol.EpochStatusOf(reply).TokenBound)
 		return
 	}
 	// A catch-up corrects the length of a quarantine that comes from an outdated MaxTTL.
