@@ -2,11 +2,7 @@ package protocol
 
 // This file has the requests that inspect locks or administer a fleet, with their replies.
 
-import (
-	"time"
-
-	"github.com/quorumlock/redlock/quorum"
-)
+import "time"
 
 // MaxListedReaders is how many readers the reply to an Inspect lists at most: those that expire first.
 const MaxListedReaders = 100
@@ -40,11 +36,11 @@ func (f Force) Request() Request {
 	return req
 }
 
-// Scan is a request that lists one page of the keys that hold locks; see [ScanReply].
+// Scan is a request that lists one page of the keys that hold locks; see [NextPage].
 type Scan struct {
 	// Pattern is the glob pattern that the keys must match.
 	Pattern string
-	// Cursor is empty for the first page, and then the Cursor of the previous reply.
+	// Cursor is empty for the first page, and then the Key of the previous reply.
 	Cursor string
 }
 
@@ -78,24 +74,6 @@ type SetMaxTTL struct {
 
 func (s SetMaxTTL) Request() Request {
 	return Request{Op: OpSetMaxTTL, TTL: s.MaxTTL}
-}
-
-// ScanReply is one page of the keys that a Scan has found.
-type ScanReply struct {
-	// Keys are the keys on this page that hold locks.
-	Keys []string
-	// More says that another page follows.
-	More bool
-	// Cursor is where the next Scan continues, if More is set.
-	Cursor string
-}
-
-func (s ScanReply) Reply() Reply {
-	reply := Reply{Vote: quorum.Granted, Keys: s.Keys, Key: s.Cursor}
-	if s.More {
-		reply.State = StateMore
-	}
-	return reply
 }
 
 // NextPage returns the request that continues a Survey or a Scan after a reply. more is false if

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/quorum"
 )
 
 func inspectArguments(c *argumentCodec, req *protocol.Request) {
@@ -77,11 +78,11 @@ func parseScan(_ *protocol.Request, result any) (reply protocol.Reply, ok bool) 
 	if len(list) == 0 || !unpackElement(list[0], &cursor) {
 		return protocol.Reply{}, false
 	}
-	var scan protocol.ScanReply
-	scan.Keys, ok = parseStrings(list[1:])
+	reply.Vote = quorum.Granted
+	reply.Keys, ok = parseStrings(list[1:])
 	if cursor != 0 {
-		scan.More = true
-		scan.Cursor = wordToText(list[0])
+		reply.State = protocol.StateMore
+		reply.Key = wordToText(list[0])
 	}
-	return scan.Reply(), ok
+	return reply, ok
 }

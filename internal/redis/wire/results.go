@@ -181,9 +181,9 @@ func parseExtend(_ *protocol.Request, result any) (reply protocol.Reply, ok bool
 }
 
 func parsePoll(req *protocol.Request, result any) (reply protocol.Reply, ok bool) {
-	var poll protocol.PollReply
+	reply.Vote = quorum.Granted
 	var others, grants []any
-	ok = unpackList(result, &poll.Now, &poll.HighestToken, &poll.NextExpiry, &poll.Holder, &poll.FreeSlots, &others, &grants)
+	ok = unpackList(result, &reply.Now, &reply.Token, &reply.Left, &reply.Holder, &reply.Free, &others, &grants)
 	if !ok {
 		return parsePollOfHeldLock(result)
 	}
@@ -192,30 +192,30 @@ func parsePoll(req *protocol.Request, result any) (reply protocol.Reply, ok bool
 		if !unpackList(pair, &entry.Waiter, &entry.Ticket) {
 			return protocol.Reply{}, false
 		}
-		poll.OtherEntries = append(poll.OtherEntries, entry)
+		reply.QueueEntries = append(reply.QueueEntries, entry)
 	}
 	for pair := range slices.Chunk(grants, 2) {
 		var grant protocol.Entry
 		if !unpackList(pair, &grant.Key, &grant.Value) {
 			return protocol.Reply{}, false
 		}
-		poll.Grants = append(poll.Grants, grant)
+		reply.Handed = append(reply.Handed, grant)
 	}
-	return poll.Reply(), slotsInRange(poll.FreeSlots, req.Slots)
+	return reply, slotsInRange(reply.Free, req.Slots)
 }
 
 // parsePollOfHeldLock reads the result of poll-fast.lua.
 func parsePollOfHeldLock(result any) (reply protocol.Reply, ok bool) {
-	var poll protocol.PollReply
-	if unpackList(result, &poll.Now, &poll.NextExpiry, &poll.Holder) {
-		return poll.Reply(), true
+	reply.Vote = quorum.Granted
+	if unpackList(result, &reply.Now, &reply.Left, &reply.Holder) {
+		return reply, true
 	}
 	var waiter, score string
-	ok = unpackList(result, &poll.Now, &poll.NextExpiry, &poll.Holder, &waiter, &score)
+	ok = unpackList(result, &reply.Now, &reply.Left, &reply.Holder, &waiter, &score)
 	// Some servers write a score with an exponent.
 	ticket, err := strconv.ParseFloat(score, 64)
-	poll.OtherEntries = []protocol.QueueEntry{{Waiter: waiter, Ticket: uint64(ticket)}}
-	return poll.Reply(), ok && err == nil
+	reply.QueueEntries = []protocol.QueueEntry{{Waiter: waiter, Ticket: uint64(ticket)}}
+	return reply, ok && err == nil
 }
 
 // slotsInRange reports whether all these slot numbers exist in a semaphore with slotCount slots. A lock

@@ -46,15 +46,15 @@ var resultsInFull = []struct {
 	{protocol.OpInspect, list(-1, "x", "r"), protocol.Reply{Vote: quorum.Granted, Left: -ms, Holder: "x", Readers: []string{"r"}}},
 	{protocol.OpSlots, list(5, list(0), 1), protocol.Reply{Vote: quorum.Granted, Left: 5 * ms, Free: []int{0}, ListsSlots: true, HasSpareSlots: true}},
 	{protocol.OpSlots, list(5, list(), 0), protocol.Reply{Vote: quorum.Refused, Left: 5 * ms, ListsSlots: true}},
-	{protocol.OpScan, list("7", "k"), protocol.ScanReply{Keys: []string{"k"}, More: true, Cursor: "7"}.Reply()},
-	{protocol.OpScan, list("0", "k"), protocol.ScanReply{Keys: []string{"k"}}.Reply()},
-	{protocol.OpPoll, list("8", "7", 5, "x", list(0), list("1|w", "6"), list("k", "v")), protocol.PollReply{
-		Now: 8, HighestToken: 7, NextExpiry: 5 * ms, Holder: "x", FreeSlots: []int{0},
-		OtherEntries: []protocol.QueueEntry{{Waiter: "1|w", Ticket: 6}}, Grants: []protocol.Entry{{Key: "k", Value: "v"}},
-	}.Reply()},
-	{protocol.OpPoll, list("8", 5, "x", "1|w", "1.5e+3"), protocol.PollReply{
-		Now: 8, NextExpiry: 5 * ms, Holder: "x", OtherEntries: []protocol.QueueEntry{{Waiter: "1|w", Ticket: 1500}},
-	}.Reply()},
+	{protocol.OpScan, list("7", "k"), protocol.Reply{Vote: quorum.Granted, Keys: []string{"k"}, State: protocol.StateMore, Key: "7"}},
+	{protocol.OpScan, list("0", "k"), protocol.Reply{Vote: quorum.Granted, Keys: []string{"k"}}},
+	{protocol.OpPoll, list("8", "7", 5, "x", list(0), list("1|w", "6"), list("k", "v")), protocol.Reply{
+		Vote: quorum.Granted, Now: 8, Token: 7, Left: 5 * ms, Holder: "x", Free: []int{0},
+		QueueEntries: []protocol.QueueEntry{{Waiter: "1|w", Ticket: 6}}, Handed: []protocol.Entry{{Key: "k", Value: "v"}},
+	}},
+	{protocol.OpPoll, list("8", 5, "x", "1|w", "1.5e+3"), protocol.Reply{
+		Vote: quorum.Granted, Now: 8, Left: 5 * ms, Holder: "x", QueueEntries: []protocol.QueueEntry{{Waiter: "1|w", Ticket: 1500}},
+	}},
 	{protocol.OpMark, list(1, "7", "8", 2, 3, 4), protocol.EpochStatus{
 		Votes: true, TokenBound: 7, Now: 8, MaxTTL: 2 * ms, LongestTTL: 3 * ms, LongLockTTL: 4 * ms,
 	}.Reply()},
