@@ -66,13 +66,7 @@ func (n *manualNode) Send(req protocol.Request, done func(protocol.Reply)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.unseen = append(n.unseen, req)
-	n.unanswered = append(n.unanswered, func(reply protocol.Reply) {
-		isPlainGrant := reply.Vote == quorum.Granted && protocol.ExtendManyReplyOf(&reply).Entries == nil
-		if req.Op == protocol.OpExtendMany && isPlainGrant {
-			reply = protocol.AllExtended()
-		}
-		done(reply)
-	})
+	n.unanswered = append(n.unanswered, done)
 }
 
 func (n *manualNode) Listen(_ string, onMessage func(protocol.Message), _ func(bool)) (stop func(), ok bool) {

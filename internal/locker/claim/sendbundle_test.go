@@ -143,7 +143,7 @@ func TestBundleIsDecidedWithItsLastLock(t *testing.T) {
 		mayDrop := f.nodes[2].takeRequests()[0].Decided
 		state := func() string { return fmt.Sprint(calls.Load(), isClosed(mayDrop)) }
 		refusal := replyByLetter['R']
-		f.nodes[0].answer(protocol.ExtendManyReply{Entries: []protocol.Reply{{Vote: quorum.Granted, Sent: true}, refusal}}.Reply())
+		f.nodes[0].answer(protocol.ExtendManyReply([]protocol.Reply{{Vote: quorum.Granted, Sent: true}, refusal}))
 		f.answer(".G.")
 		time.Sleep(time.Second)
 		require.Equal(f, "callback count and droppable, with one lock undecided", state(), "0 false")

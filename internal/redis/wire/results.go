@@ -75,14 +75,14 @@ func parseExtendMany(req *protocol.Request, result any, rules *protocol.Rules) (
 	list, _ := result.([]any)
 	isNoGrant := func(element any) bool { return element != resultYes }
 	if result == (usualGrant{}) || len(list) == len(req.All) && !slices.ContainsFunc(list, isNoGrant) {
-		return protocol.AllExtended(), true
+		return protocol.Reply{Vote: quorum.Granted}, true
 	}
 	entries := make([]protocol.Reply, len(list))
 	extend := protocol.Request{Op: protocol.OpExtend}
 	for i, element := range list {
 		entries[i] = ParseReply(&extend, resultOfElement(element), rules)
 	}
-	return protocol.ExtendManyReply{Entries: entries}.Reply(), len(list) == len(req.All)
+	return protocol.ExtendManyReply(entries), len(list) == len(req.All)
 }
 
 // restoreKeys turns the keys that a node has listed in its reply into those of the fleet.

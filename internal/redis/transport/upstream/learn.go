@@ -14,7 +14,7 @@ import (
 // failover or expired credentials, LearnLocked asks the Transport to reconnect or to send further requests.
 func (s *Server) LearnLocked(req *protocol.Request, reply *protocol.Reply, result wire.Result, now time.Time) {
 	s.learnFromReplyLocked(req, reply, now)
-	entries := protocol.ExtendManyReplyOf(reply).Entries
+	entries := reply.EntryReplies()
 	for i := range entries {
 		if entries[i].Vote != quorum.Granted {
 			s.learnFromReplyLocked(req, &entries[i], now)
