@@ -42,18 +42,11 @@ type Rules struct {
 	// BestEffort enables best-effort mode, which accepts any server that can run a script with a key and ignores
 	// evictions. Guard, Witness and Fencing must be false.
 	BestEffort bool
-
-	// hookPrefix is keyspace.NodeSpace.HookPrefix. The node sets it.
-	hookPrefix string
-}
-
-// WithHookPrefix returns the rules for a node whose client puts a prefix before each key.
-func WithHookPrefix(rules Rules, prefix string) *Rules {
-	rules.hookPrefix = prefix
-	return &rules
+	// HookPrefix is what the client's hooks put before each key. It is set by the node.
+	HookPrefix string
 }
 
 // NodeSpaceOf returns how a node with these rules names its keys.
 func NodeSpaceOf(rules *Rules) keyspace.NodeSpace {
-	return keyspace.NodeSpace{HookPrefix: rules.hookPrefix, Namespace: keyspace.Namespace(rules.Namespace), HashTag: rules.HashTag}
+	return keyspace.NodeSpace{HookPrefix: rules.HookPrefix, Namespace: keyspace.Namespace(rules.Namespace), HashTag: rules.HashTag}
 }

@@ -64,7 +64,8 @@ func isTemporary(err error) bool {
 
 func (f *Facts) probeHooks(ctx context.Context, conn *Conn) (*hookEffect, error) {
 	prefix, err := servercheck.HookPrefix(ctx, conn, protocol.NodeSpaceOf(&f.options.Rules))
-	effect := &hookEffect{rules: protocol.WithHookPrefix(f.options.Rules, prefix)}
+	effect := &hookEffect{rules: new(f.options.Rules)}
+	effect.rules.HookPrefix = prefix
 	if err != nil || prefix == "" {
 		return effect, err
 	}
