@@ -26,13 +26,8 @@ type Node interface {
 	// working. The callbacks must not block, and stop does not wait. ok is false if the client cannot subscribe.
 	Listen(lockerID string, onMessage func(protocol.Message), onStateChange func(isUp bool)) (stop func(), ok bool)
 
-	Description
-	Recovery
-	Lifecycle
-}
+	// These methods return what the node knows about its server. None of them sends a request.
 
-// Description is what a Node knows about its server. None of the methods sends a request.
-type Description interface {
 	// Addr is the name of the node in errors and events. It contains no password.
 	Addr() string
 	// Endpoint returns the address and database that the client is configured with, which Options.Name does not change.
@@ -49,10 +44,9 @@ type Description interface {
 	// NewFor reports whether the fleet appears to be new, and for how long all its nodes have been responding. A fleet
 	// that lost all its data before that also appears new.
 	NewFor() (age time.Duration, isNew bool)
-}
 
-// Recovery connects a Node to its server, and lets the server vote again after a fault.
-type Recovery interface {
+	// These methods connect to the server, and let it vote again after a fault.
+
 	// Check connects, and returns nil if the server is a master that is suitable for locks and is listed only once.
 	Check(ctx context.Context) error
 	// Rejoin starts the quarantine of a server that is new or has lost its data. If the quarantine is over, it calls
@@ -64,10 +58,9 @@ type Recovery interface {
 	// ReconnectNow says that a lock is about to expire, so that a missing or unresponsive connection is replaced
 	// immediately (R7). It does not block.
 	ReconnectNow()
-}
 
-// Lifecycle lets a Locker finish its releases, and suspend or close a Node.
-type Lifecycle interface {
+	// These methods let a Locker finish its releases, and suspend or close the node.
+
 	// AwaitReleaseWritten waits up to a node timeout until the release of value has been written to the connection. It
 	// does not wait for a release that is queued behind unanswered requests.
 	AwaitReleaseWritten(value string)

@@ -24,7 +24,7 @@ type Rules struct {
 	// Fencing enables a fencing token for each lock.
 	Fencing bool
 	// Lag is how long a previous master may continue to accept writes after its replica is promoted. It is zero for a
-	// node without replicas. With Sentinel and Redis Cluster, it is set by the node.
+	// node without replicas. It is set by the node, except in tests and simulations.
 	Lag time.Duration
 	// Namespace is the prefix of the library's internal keys and channels. Keys in requests must have the same prefix.
 	Namespace string

@@ -164,10 +164,7 @@ func (b *Broadcast) MajorityVoted() <-chan struct{} {
 // Complete returns a channel that is closed when every node has replied. It needs TrackCompletion.
 func (b *Broadcast) Complete() <-chan struct{} { return b.complete }
 
-// ReplyHandler receives the replies to a broadcast. It must record each of them in the broadcast.
-type ReplyHandler = protocol.ReplyHandler
-
-// ReplyHandlerFunc lets a function be a ReplyHandler.
+// ReplyHandlerFunc lets a function be a [protocol.ReplyHandler].
 type ReplyHandlerFunc func(i int, reply protocol.Reply)
 
 // HandleReply calls f.
@@ -178,8 +175,8 @@ func (b *Broadcast) Send() { b.SendWith(Delivery{}) }
 
 // Delivery changes how a broadcast is sent. The zero Delivery changes nothing.
 type Delivery struct {
-	// Handler, if set, receives the replies in place of the broadcast.
-	Handler ReplyHandler
+	// Handler, if set, receives the replies in place of the broadcast. It must record each of them there.
+	Handler protocol.ReplyHandler
 
 	// KnownVotes, if set, has a vote for each node. A node whose vote is not Pending is not asked, and
 	// is treated as if it had replied with that vote.
@@ -191,14 +188,14 @@ type Delivery struct {
 
 // SendWith is like Send, with the changes that d describes.
 func (b *Broadcast) SendWith(d Delivery) {
-	b.Dispatch(cmp.Or[ReplyHandler](d.Handler, b), d.KnownVotes, d.Repairs)
+	b.Dispatch(cmp.Or[protocol.ReplyHandler](d.Handler, b), d.KnownVotes, d.Repairs)
 }
 
 // Dispatch is SendWith with the fields of a Delivery as separate arguments. handler must not be nil.
 //
 // Dispatch saves an allocation, because knownVotes can stay on the caller's stack. In a Delivery the slice
 // would escape to the heap together with the handler.
-func (b *Broadcast) Dispatch(handler ReplyHandler, knownVotes []quorum.Vote, repairs quorum.Bid) {
+func (b *Broadcast) Dispatch(handler protocol.ReplyHandler, knownVotes []quorum.Vote, repairs quorum.Bid) {
 	now := time.Now()
 	for i, n := range b.group.Nodes {
 		switch {
@@ -213,7 +210,7 @@ func (b *Broadcast) Dispatch(handler ReplyHandler, knownVotes []quorum.Vote, rep
 }
 
 // SendTo sends the request to node i alone. repair says whether that node is to set a missing value again.
-func (b *Broadcast) SendTo(i int, handler ReplyHandler, repair bool) {
+func (b *Broadcast) SendTo(i int, handler protocol.ReplyHandler, repair bool) {
 	req := b.Request
 	req.Repair = repair
 	b.group.Nodes[i].Send(req, func(reply protocol.Reply) { handler.HandleReply(i, reply) })

@@ -25,11 +25,6 @@ type idleChecks struct {
 	timer *time.Timer
 }
 
-func (e *Engine) startIdleChecks(isDropped *atomic.Bool) {
-	e.idle.isDropped = isDropped
-	e.scheduleIdleCheck()
-}
-
 func (e *Engine) scheduleIdleCheck() {
 	e.idle.mu.Lock()
 	defer e.idle.mu.Unlock()

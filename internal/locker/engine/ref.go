@@ -28,9 +28,9 @@ func (e *Engine) newRef() Ref {
 	r.acquirer.Anchor = new(held.Anchor)
 	// The clean-up only sets a flag. It runs outside any bubble of package synctest, where touching a channel or timer
 	// of the Engine would be fatal. And its argument must not lead to the observer, which may refer to the Ref.
-	isDropped := new(atomic.Bool)
-	runtime.AddCleanup(r.acquirer.Anchor, func(flag *atomic.Bool) { flag.Store(true) }, isDropped)
-	e.startIdleChecks(isDropped)
+	e.idle.isDropped = new(atomic.Bool)
+	runtime.AddCleanup(r.acquirer.Anchor, func(flag *atomic.Bool) { flag.Store(true) }, e.idle.isDropped)
+	e.scheduleIdleCheck()
 	return r
 }
 

@@ -37,7 +37,7 @@ func (a *Admin) CheckNodes() error {
 			listIsWrong = true
 		}
 		if duplicate || errors.Is(err, nodeerror.ErrReplica) || errors.Is(err, nodeerror.ErrConfig) {
-			faults = append(faults, a.group.NewNodeError(a.group.Nodes[i].Addr(), err))
+			faults = append(faults, a.group.NodeError(i, err))
 		}
 	}
 	if listIsWrong || !a.hasMajorityWithout(len(faults)) {

@@ -10,7 +10,8 @@
 //   - pipeline turns a batch into commands, and selects the requests that may be sent again.
 //   - ledger tracks unanswered acquires, and the releases that must be retried.
 //   - health implements the circuit breaker, and decides which status changes to report to the application.
-//   - peers holds the state that all nodes of one Locker share.
+//
+// The state that all nodes of one Locker share is in package nodeapi/peers.
 //
 // The queues and timeouts are not packages of their own, because scheduling depends on the kind of request: renewals
 // overtake other requests, releases precede acquires, and some requests must be the only ones in flight.

@@ -121,7 +121,7 @@ func (f *Facts) MayBeReplaced() bool {
 	return f.hashSlot != nil || f.target.Failover || f.FailoverLag() > 0
 }
 
-// NewFor reports whether the fleet looks newly created, and for how long it has. nodeapi.Description has the details.
+// NewFor reports whether the fleet looks newly created, and for how long it has. nodeapi.Node has the details.
 func (f *Facts) NewFor() (age time.Duration, isNew bool) { return f.epochs.NewFor(f.options.N) }
 
 // ConnectTimeout returns the time for making a connection to a server that does not stall. That takes several round
