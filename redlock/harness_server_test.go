@@ -107,7 +107,7 @@ func (m *modelServer) Send(req protocol.Request, done func(protocol.Reply)) {
 }
 
 func (m *modelServer) bootstrap() {
-	m.Send(protocol.Vouch{Identity: m.Identity}.Request(), func(protocol.Reply) {})
+	m.Send(protocol.Vouch{Identity: m.Identity, MaxTTL: modelRules.MaxTTL}.Request(), func(protocol.Reply) {})
 }
 
 // restartEmpty restarts the server without its data.

@@ -56,7 +56,7 @@ type Vouch struct {
 	Floor uint64
 	// Deadline is the node's time in µs after which the Vouch is refused. With 0 there is no deadline.
 	Deadline uint64
-	// MaxTTL is the MaxTTL that the node gets. With 0 it gets that of the client's Rules.
+	// MaxTTL is the MaxTTL that the node gets. It must be positive.
 	MaxTTL time.Duration
 	// Force replaces an epoch under which the node does not vote. The node keeps the MaxTTL of that epoch if it is
 	// longer. A node that votes already stays as it is, and agrees.

@@ -54,7 +54,7 @@ var restartSchedules = schedules{
 		f.flush(3)
 		// A client that reaches only node 3 starts the quarantine. Any other would know the MaxTTL of the fleet.
 		f.MaxTTL = shortTTL
-		f.newNode(f.db(3)).Send(protocol.Acquire{Key: "other", Value: "v", TTL: shortTTL}.Request(), nil)
+		f.newNode(f.db(3)).Send(protocol.Acquire{Key: "other", Value: "v", TTL: shortTTL}.Request(), func(protocol.Reply) {})
 		time.Sleep(nodeTimeout)
 		f.attemptLockWithShortTTLClient()
 	},

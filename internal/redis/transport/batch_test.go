@@ -44,7 +44,7 @@ func TestDirectSendRequiresIdleConnectedNode(t *testing.T) {
 			}
 			req := f.parseRequest(splitWords("fence k mine"))
 			req.AllowsDirectSend = true
-			f.Send(req, nil)
+			f.Send(req, func(protocol.Reply) {})
 			f.t.Log(c.lines)
 			require.Equal(f.t, "the caller has waited", time.Since(f.startTime) > 0, c.isDirect)
 		})
@@ -64,7 +64,7 @@ func TestCallerDoesNotWaitForAHandshakeWhenTheAddressHasMoved(t *testing.T) {
 		synctest.Wait()
 		req := f.parseRequest(splitWords("extend k mine"))
 		req.AllowsDirectSend = true
-		f.Send(req, nil)
+		f.Send(req, func(protocol.Reply) {})
 		require.Equal(f.t, "the wait of the caller", time.Since(f.startTime), 0)
 	})
 }
@@ -199,7 +199,7 @@ func TestAnsweredCallsAreGarbageCollected(t *testing.T) {
 		for _, line := range []string{"acquire a 1", "acquire b 2", "release c 3", "extend d 4", "acquire e 5", "release e 5", "fence f 6"} {
 			send(line)
 		}
-		f.Send(f.parseRequest(splitWords("fence last mine")), nil) // The encoder may retain the last request.
+		f.Send(f.parseRequest(splitWords("fence last mine")), func(protocol.Reply) {}) // The encoder may retain the last request.
 		f.run("sleep 2ms")
 		runtime.GC()
 		for i, pointer := range locks {

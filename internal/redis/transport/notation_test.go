@@ -170,7 +170,7 @@ func (f *nodeFixture) parseMaintenanceRequest(op protocol.Op, words []string) (r
 		}
 		return survey.Request(), true
 	case protocol.OpVouch:
-		vouch := protocol.Vouch{Identity: f.expand("$id"), Floor: 1, Deadline: uint64(f.evalSum("now+1m"))}
+		vouch := protocol.Vouch{Identity: f.expand("$id"), Floor: 1, Deadline: uint64(f.evalSum("now+1m")), MaxTTL: f.options.MaxTTL}
 		f.parseArguments(words, map[string]any{
 			"identity": &vouch.Identity, "floor": &vouch.Floor, "latest": &vouch.Deadline, "ttl": &vouch.MaxTTL, "force": &vouch.Force,
 		})

@@ -60,7 +60,7 @@ func (f *fakeFixture) queueAll(lines string) {
 		}
 		if words[0] == "bundle" {
 			for range count {
-				f.Send(bundleOf(words[1], int(f.evalSum(words[2]))), nil)
+				f.Send(bundleOf(words[1], int(f.evalSum(words[2]))), func(protocol.Reply) {})
 			}
 			continue
 		}
@@ -69,7 +69,7 @@ func (f *fakeFixture) queueAll(lines string) {
 			if words[2] == "$new" {
 				req.Value = newValue()
 			}
-			f.Send(req, nil)
+			f.Send(req, func(protocol.Reply) {})
 		}
 	}
 }

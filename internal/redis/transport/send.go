@@ -17,11 +17,7 @@ const maxQueueLengthToRestoreKeys = 8 * maxBatchSize
 // only if the request allows a direct send, and then for at most driver.DirectWait.
 func (n *Node) Send(req protocol.Request, onReply func(protocol.Reply)) {
 	protocol.EnsurePrepared(&req)
-	var handler protocol.ReplyHandler
-	if onReply != nil {
-		handler = replyFunc(onReply)
-	}
-	n.SendShared(&req, n.monotonicNow(), handler, 0)
+	n.SendShared(&req, n.monotonicNow(), replyFunc(onReply), 0)
 }
 
 // SendShared is Send for a request that is prepared and never changes, so that several nodes can share it. now is the

@@ -41,7 +41,7 @@ func TestLongQueueLeavesASharedRepairUnchanged(t *testing.T) {
 	runSimulated(t, func(f *nodeFixture) {
 		f.pauseWithBatchInFlight()
 		for range maxQueueLengthToRestoreKeys + 1 {
-			f.Send(f.parseRequest(splitWords("inspect other")), nil)
+			f.Send(f.parseRequest(splitWords("inspect other")), func(protocol.Reply) {})
 		}
 		waitForReply := f.sendShared(f.parseRequest(splitWords("extend missing mine repair")))
 		f.run("continue")

@@ -3,7 +3,6 @@ package wire
 // This file has the arguments and results of the operations that inspect locks or administer a fleet.
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
@@ -31,8 +30,7 @@ func scanArguments(c *argumentCodec, scan *protocol.Scan) {
 }
 
 func vouchArguments(c *argumentCodec, vouch *protocol.Vouch) {
-	maxTTL := cmp.Or(vouch.MaxTTL, c.rules.MaxTTL)
-	c.millisArgument(&maxTTL)
+	c.millisArgument(&vouch.MaxTTL)
 	c.layoutArgument()
 	c.stringArgument(&vouch.Identity)
 	c.uintArgument(&vouch.Floor)
@@ -40,9 +38,6 @@ func vouchArguments(c *argumentCodec, vouch *protocol.Vouch) {
 	c.failoverLagArgument()
 	c.evictionStateArgument()
 	c.boolArgument(&vouch.Force)
-	if c.decoding {
-		c.rules.MaxTTL = maxTTL
-	}
 }
 
 func setMaxTTLArguments(c *argumentCodec, req *protocol.Request) {

@@ -45,7 +45,7 @@ var fullRequests = []struct {
 		ClientUnixMillis: 9, LongLockTTL: hour, LongLockStep: protocol.ProbeBeforeCopy,
 	}, sentSettings{layout: true, eviction: true, lag: true}},
 	{protocol.Survey{Pattern: "*", Cursor: "7"}, sentSettings{layout: true, eviction: true}},
-	{protocol.Vouch{Identity: "id", Floor: 7, Deadline: 1, Force: true}, sentSettings{layout: true, eviction: true, lag: true}},
+	{protocol.Vouch{Identity: "id", Floor: 7, Deadline: 1, MaxTTL: minute, Force: true}, sentSettings{layout: true, eviction: true, lag: true}},
 	{protocol.SetMaxTTL{MaxTTL: minute}, sentSettings{layout: true, eviction: true}},
 	{protocol.Watch{ExpectEpoch: true}, sentSettings{layout: true, eviction: true}},
 	{protocol.Admit{

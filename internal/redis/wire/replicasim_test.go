@@ -97,7 +97,7 @@ func newVotingMaster(t *testing.T, server redis.UniversalClient, patch scriptPat
 	for _, name := range replicas {
 		m.attach(name, instantSync)
 	}
-	vouch := protocol.Vouch{Identity: m.identity, Floor: 1}
+	vouch := protocol.Vouch{Identity: m.identity, Floor: 1, MaxTTL: lockTTL}
 	require.Equal(t, "vouch", m.send(vouch.Request()).Vote, quorum.Granted)
 	d.advance(2 * time.Second)
 	require.Equal(t, "error at the start", m.lastLockErr, nil)

@@ -323,7 +323,7 @@ func (s *Server) vouch(rules *protocol.Rules, req protocol.Vouch) any {
 	if s.votes(rules) {
 		return resultYes
 	}
-	maxTTL := max(old.maxTTL, toMillis(cmp.Or(req.MaxTTL, rules.MaxTTL)))
+	maxTTL := max(old.maxTTL, toMillis(req.MaxTTL))
 	s.Data.epoch = epoch{identity: s.Identity, maxTTL: maxTTL, n: rules.N, floor: max(req.Floor, old.floor), caughtUp: true}
 	s.keepFloor()
 	s.identify(rules.Lag != 0)

@@ -78,7 +78,7 @@ func newComparer(t *testing.T, rules protocol.Rules, opCounts map[protocol.Op]in
 func bootstrap(sender *transport.Router) {
 	now := uint64(time.Now().UnixMicro())
 	sender.Send(protocol.Survey{Pattern: "*"}.Request(), func(r protocol.Reply) {
-		sender.Send(protocol.Vouch{Identity: r.Identity, Floor: now, Deadline: now + 1e6}.Request(), func(protocol.Reply) {})
+		sender.Send(protocol.Vouch{Identity: r.Identity, Floor: now, Deadline: now + 1e6, MaxTTL: sender.MaxTTL()}.Request(), func(protocol.Reply) {})
 	})
 	synctest.Wait()
 }

@@ -1,7 +1,6 @@
 package upstream
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"sync/atomic"
@@ -134,8 +133,7 @@ func (g *guard) recordEpochAndMaxTTLLocked(req *protocol.Request, reply *protoco
 			g.everUsedForLocks.Store(true)
 			vouch := protocol.ParametersOf[protocol.Vouch](req)
 			g.knownFloor.CompareAndSwap(0, vouch.Floor)
-			maxTTL := cmp.Or(vouch.MaxTTL, g.options.MaxTTL)
-			g.epochs.RecordStatus(g.member, protocol.EpochStatus{Votes: true, MaxTTL: maxTTL, LongestTTL: maxTTL})
+			g.epochs.RecordStatus(g.member, protocol.EpochStatus{Votes: true, MaxTTL: vouch.MaxTTL, LongestTTL: vouch.MaxTTL})
 		}
 	case protocol.OpAdmit, protocol.OpMark:
 		if reply.Err == nil {
