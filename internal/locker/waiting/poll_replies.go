@@ -19,9 +19,6 @@ func (m *Machine) HandlePollReply(now time.Time, poll *Poll, i int, reply protoc
 	m.now = now
 	a := poll.agent
 	a.outstandingReplies--
-	if !isSuccess(reply) {
-		reply.Vote = quorum.Unknown
-	}
 	poll.replies[i] = reply
 	a.updateView(poll, i, reply)
 	if isSuccess(reply) {

@@ -71,14 +71,6 @@ func TestFailedPollDiscardsNodeViewUnlessWithdrawn(t *testing.T) {
 	}
 }
 
-func TestRefusedPollCountsAsFailed(t *testing.T) {
-	l := newLoneWaiter(t)
-	l.nextPoll(heldReply, protocol.Reply{Vote: quorum.Refused}, protocol.Reply{Vote: quorum.Refused})
-	if obstacle, _ := l.call.Obstacle(); obstacle != NoQuorum {
-		t.Errorf("the obstacle is %d", obstacle)
-	}
-}
-
 func TestLateReplyDoesNotReplaceANewerOne(t *testing.T) {
 	l := newLoneWaiter(t)
 	old := l.nextPoll(heldReply, heldReply)
