@@ -305,3 +305,15 @@ func TestFailedCachedSlotCountsAsOneSearchRound(t *testing.T) {
 		c.assertEqual("rounds and listings", []int{c.broadcastCount(protocol.OpAcquire) - 1, c.broadcastCount(protocol.OpSlots) - 1}, "[4 3]")
 	})
 }
+
+// A call that gets no messages cannot queue. The listing tells it when a slot expires, which may be before its backoff ends.
+func TestAcquireWithoutMessagesRetriesWhenAPermitExpires(t *testing.T) {
+	modelNodes(3).run(t, func(holder *client) {
+		withoutMessages := func(_ int, n *link) fakenode.Sender { return struct{ fakenode.Sender }{n} }
+		c := holder.withWrappedLinks(withoutMessages, redlock.WithRetry(func(int) time.Duration { return 5 * sec }))
+		holder.mustAcquire(acquirePermit(1), redlock.Lease(sec))
+		c.resetStopwatch()
+		c.mustAcquire(acquirePermit(1))
+		c.assertElapsedBetween(900*ms, 1100*ms)
+	})
+}
