@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/redis/address"
-	"github.com/quorumlock/redlock/internal/redis/address/addresstest"
+	"github.com/quorumlock/redlock/internal/test/addresstest"
 	"github.com/quorumlock/redlock/internal/test/sentineltest"
 	"github.com/quorumlock/redlock/internal/test/shortdir"
 	"github.com/quorumlock/redlock/internal/test/slowtest"

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/quorumlock/redlock/internal/redis/address/addresstest"
+	"github.com/quorumlock/redlock/internal/test/addresstest"
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 

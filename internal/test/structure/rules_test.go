@@ -98,9 +98,7 @@ var goRedisUsers = []string{
 }
 
 // isTool reports whether a package below internal/ serves tests or benchmarks, and so is not part of the library.
-func isTool(pkg string) bool {
-	return isUnder(pkg, "internal/test") || pkg == "internal/redis/address/addresstest"
-}
+func isTool(pkg string) bool { return isUnder(pkg, "internal/test") }
 
 // impure lists the imports that are forbidden in the decision cores, the deterministic packages without I/O.
 var impure = []string{"context", "crypto/rand", "math/rand", "net", "os", "sync"}
@@ -116,10 +114,6 @@ func importViolation(pkg, path string) string {
 	target, isOurs := strings.CutPrefix(path, module+"/")
 	if isSubcommand(pkg) && isOurs && isSubcommand(target) {
 		return "subcommands do not import each other"
-	}
-	// This check comes before the layers, because the redis half contains a test helper that is in no layer.
-	if isUnder(pkg, redisHalf) && isUnder(target, lockerHalf) {
-		return "the redis half does not import the locker half"
 	}
 	layer := layerOf(pkg)
 	if layer < 0 {

@@ -185,7 +185,6 @@ func TestRulesDetectViolations(t *testing.T) {
 		{"internal/locker/held/a.go", ours("internal/redis/address"), false},
 		{"internal/redis/wire/a.go", ours("internal/protocol"), true},
 		{"internal/redis/wire/a.go", ours("internal/locker/bootclock"), false},
-		{"internal/redis/address/addresstest/a.go", ours("internal/locker/bootclock"), false},
 		{"internal/redis/transport/a.go", ours("internal/redis/wire"), true},
 		{"multilock/a.go", ours("internal/redis/goredis"), false},
 		{"internal/protocol/a.go", ours("internal/locker/tokens"), false},

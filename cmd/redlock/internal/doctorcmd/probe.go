@@ -205,7 +205,7 @@ func (n *nodeReport) newEpochReport(epoch protocol.EpochRecord, guard restartDet
 // applyTTLs records which locks above the MaxTTL may exist. now is the time on the node's clock.
 func (e *epochReport) applyTTLs(guard restartDetectionReplies, now time.Time) {
 	for _, entry := range guard.oldTTLsKey.Val() {
-		recorded := protocol.ParseRecordedTTL(fmt.Sprint(entry.Member), entry.Score)
+		recorded := parseRecordedTTL(fmt.Sprint(entry.Member), entry.Score)
 		switch {
 		case recorded.HasEnded(now):
 			// All locks with this TTL have expired.
@@ -216,7 +216,7 @@ func (e *epochReport) applyTTLs(guard restartDetectionReplies, now time.Time) {
 		}
 	}
 	for _, entry := range guard.lastLongLock.Val() {
-		left := protocol.ExpiryOfScore(entry.Score).Sub(now)
+		left := expiryOfScore(entry.Score).Sub(now)
 		e.holdsLongLocks = left > 0
 		e.longLockTTL = max(e.longLockTTL, left)
 	}
