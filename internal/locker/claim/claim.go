@@ -120,9 +120,6 @@ func (r *Registry) mayBeLong(ttl time.Duration) bool {
 // MayBeLong reports whether an extension by ttl may be a long one, which a node in quarantine does not confirm (R19).
 func (c *Claim) MayBeLong(ttl time.Duration) bool { return c.registry.mayBeLong(ttl) }
 
-// ShortTTL returns the longest extension that a node in quarantine is known to confirm.
-func (c *Claim) ShortTTL() time.Duration { return c.registry.group.MaxTTL() }
-
 // MayBeListedLocked reports whether the nodes may list the value. A catch-up may then have copied it to any node (R19).
 func (c *Claim) MayBeListedLocked() bool {
 	// The Locker may have heard only afterwards that the MaxTTL had been lowered.

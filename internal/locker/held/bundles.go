@@ -27,7 +27,7 @@ func (t *Table) onRenewalsDue(due []*Lock) {
 }
 
 func (t *Table) onShortRenewalsDue(due []*Lock) {
-	t.addToBacklog(due, (*Lock).newShortRenewalLocked, func(l *Lock) time.Duration { return l.Claim().ShortTTL() })
+	t.addToBacklog(due, (*Lock).newShortRenewalLocked, func(*Lock) time.Duration { return t.group.MaxTTL() })
 }
 
 // addToBacklog gives the renewals that are due to the backlog. ttlOf returns the TTL for which a lock is renewed.

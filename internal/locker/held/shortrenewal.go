@@ -57,7 +57,7 @@ func (l *Lock) backUpLongExtensionLocked(now time.Time) {
 		return
 	}
 	l.short.needed = true
-	delay := min(l.settings().NodeTimeout, shortRenewalInterval(l.claim.ShortTTL()))
+	delay := min(l.settings().NodeTimeout, shortRenewalInterval(l.table.group.MaxTTL()))
 	l.scheduleShortRenewalLocked(now.Add(delay))
 }
 
@@ -67,7 +67,7 @@ func (l *Lock) scheduleShortRenewalLocked(earliest time.Time) {
 	if !l.short.needed || l.short.inFlight != nil {
 		return
 	}
-	ttl := l.claim.ShortTTL()
+	ttl := l.table.group.MaxTTL()
 	validity := ttl - l.settings().Drift(ttl)
 	due := l.validUntil.Add(shortRenewalInterval(ttl) - validity)
 	due = l.table.roundDownRenewalTime(due, ttl)
@@ -91,7 +91,7 @@ func (l *Lock) newShortRenewalLocked(now time.Time) *claim.Bid {
 	if !l.short.needed || l.short.inFlight != nil {
 		return nil
 	}
-	bid := l.newExtensionLocked(l.claim.ShortTTL(), now)
+	bid := l.newExtensionLocked(l.table.group.MaxTTL(), now)
 	bid.OnDecided = l.onShortRenewalDecided
 	l.short.inFlight = bid
 	return bid

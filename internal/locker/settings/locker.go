@@ -30,8 +30,8 @@ const (
 	// MaxDuration is the longest duration that an option accepts. Sums of longer durations could overflow.
 	MaxDuration = 100 * 365 * 24 * time.Hour
 
-	// MaxDefaultNodeTimeout is the upper bound of the node timeout that is derived from the TTL.
-	MaxDefaultNodeTimeout = 250 * time.Millisecond
+	// maxDefaultNodeTimeout is the upper bound of the node timeout that is derived from the TTL.
+	maxDefaultNodeTimeout = 250 * time.Millisecond
 
 	// MaxLateRounds is how many rounds for a brief lock (see package held) may come after their validity before a call
 	// gives up. That many outlast a burst of load, since each is followed by a backoff.
@@ -132,7 +132,7 @@ func (s *Locker) Resolve() []error {
 		s.Fencing = false
 	}
 	if s.NodeTimeout == 0 {
-		s.NodeTimeout = max(minDefaultNodeTimeout, min(s.TTL/20, MaxDefaultNodeTimeout))
+		s.NodeTimeout = max(minDefaultNodeTimeout, min(s.TTL/20, maxDefaultNodeTimeout))
 		s.StallTimeout = min(s.LongestStall(s.TTL), maxStallTimeout)
 		if s.RestartGuard {
 			// A round must be won within the shortest quarantine (R9).
