@@ -23,4 +23,3 @@ func TestRecordedTTLs(t *testing.T) {
 	require.Equal(t, "expired in its last millisecond", recorded.HasEnded(until.Add(time.Millisecond-1)), false)
 	require.Equal(t, "expired afterwards", recorded.HasEnded(until.Add(time.Millisecond)), true)
 }
-
