@@ -10,11 +10,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorumlock/redlock/internal/nodeapi"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/test/fakenode"
 	"github.com/quorumlock/redlock/internal/test/holders"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/multilock"
+	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlock"
 )
 
@@ -229,7 +231,8 @@ func TestManyConcurrentForceUnlocks(t *testing.T) {
 	})
 }
 
-// serialNode takes a millisecond for each request, one after the other. So it can renew 3,300 locks at the default TTL.
+// serialNode takes a millisecond for each request, one after the other. So it can renew 3,300 locks at the default TTL,
+// if each renewal is a request of its own.
 type serialNode struct {
 	fakenode.Sender
 	mu        sync.Mutex
@@ -244,10 +247,26 @@ func (n *serialNode) Send(req protocol.Request, done func(protocol.Reply)) {
 	time.AfterFunc(delay, func() { n.Sender.Send(req, done) })
 }
 
+// shardedNode stands for a cluster or a proxy, on which renewals cannot be combined.
+type shardedNode struct{ nodeapi.Node }
+
+func (shardedNode) HasOneServer() bool { return false }
+
+// newSerialClient returns a client whose nodes are serial and sharded. It has no links.
+func (f *fleet) newSerialClient(opts ...redlock.Option) *client {
+	var clients []node.Client
+	for _, m := range f.models {
+		clients = append(clients, fakenode.Client(func(options nodeapi.Options) nodeapi.Node {
+			return shardedNode{fakenode.New(&serialNode{Sender: m}, options)}
+		}))
+	}
+	return (&client{fleet: f}).mustOpen(redlock.NewClients(clients, opts...))
+}
+
 // newOverloadedClient returns a client on slow nodes, after 1,000 goroutines have kept acquiring locks for the given
 // time.
 func (c *client) newOverloadedClient(during time.Duration, opts ...redlock.Option) *client {
-	slow := c.withWrappedLinks(func(_ int, n *link) fakenode.Sender { return &serialNode{Sender: n.backend} }, opts...)
+	slow := c.newSerialClient(opts...)
 	ctx := c.ctxWithTimeout(during)
 	var names atomic.Int64
 	var callers sync.WaitGroup
@@ -327,7 +346,7 @@ func TestOverload(t *testing.T) {
 		}
 	})
 	modelNodes(1).subtest(t, "a short lock survives among renewals that each need a request", func(f *client) {
-		c := f.withWrappedLinks(func(_ int, n *link) fakenode.Sender { return &serialNode{Sender: n.backend} })
+		c := f.newSerialClient()
 		c.mustLock(c.TryLock(background, "short", redlock.TTL(600*ms)))
 		for i := 0; ; i++ {
 			lock, err := c.TryLock(background, fmt.Sprint("name", i), redlock.TTL(defaultTTL-time.Duration(i*37%1000)*ms))

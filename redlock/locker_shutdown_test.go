@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorumlock/redlock/internal/test/fakenode"
 	"github.com/quorumlock/redlock/internal/test/holders"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/redlock"
@@ -85,7 +84,7 @@ func TestCloseWaitsForASlowNode(t *testing.T) {
 		c.assertNoKeysMatching("many/*")
 	})
 	modelNodes(1).subtest(t, "a node that executes one request at a time", func(f *client) {
-		c := f.withWrappedLinks(func(_ int, n *link) fakenode.Sender { return &serialNode{Sender: n.backend} })
+		c := f.newSerialClient()
 		c.mustLockManyConcurrently(600)
 		c.unlockWhenCancelled()
 		c.assertNoError(c.Close())

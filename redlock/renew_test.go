@@ -249,7 +249,8 @@ func TestUnlockRacesWithRenewal(t *testing.T) {
 				forEachMomentOfRenewal(t, n+1, inject, func(c *client, lock *redlock.Lock) {
 					c.unlockAndAssertClean(lock)
 					c.assertEqual("repaired", c.repairTimes(node1) != nil, n > 0)
-					c.assertOnlyRelaysFor(5 * sec)
+					c.assertOnlyRelaysFor(10 * heartbeatInterval)
+					c.assertNoRequestsFor(5 * sec)
 				})
 			})
 		}

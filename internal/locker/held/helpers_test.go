@@ -70,7 +70,7 @@ func (p replyPolicy) exceptFor(matches func(protocol.Request) bool, other replyP
 func isCheck(req protocol.Request) bool {
 	return req.Op == protocol.OpExtend && req.Check
 }
-func isRenewal(req protocol.Request) bool      { return req.Op == protocol.OpExtend && !isCheck(req) }
+func isRenewal(req protocol.Request) bool      { return protocol.IsExtension(req.Op) && !isCheck(req) }
 func isLongRenewal(req protocol.Request) bool  { return isRenewal(req) && req.TTL > shortTTL }
 func isShortRenewal(req protocol.Request) bool { return isRenewal(req) && req.TTL <= shortTTL }
 func isResume(req protocol.Request) bool       { return req.Op == protocol.OpResume }

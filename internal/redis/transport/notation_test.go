@@ -199,7 +199,9 @@ func (f *nodeFixture) parseMaintenanceRequest(op protocol.Op, words []string) (r
 		return copyLocks.Request(), true
 	case protocol.OpCopyPlaceholders:
 		copyPlaceholders := protocol.CopyPlaceholders{Copier: "first", Turn: time.Minute}
-		lock.Entry = f.parseArguments(words, map[string]any{"copier": &copyPlaceholders.Copier, "ttl": &lock.Left})
+		lock.Entry = f.parseArguments(words, map[string]any{
+			"copier": &copyPlaceholders.Copier, "turn": &copyPlaceholders.Turn, "ttl": &lock.Left,
+		})
 		copyPlaceholders.Placeholders = []protocol.LongLock{lock}
 		return copyPlaceholders.Request(), true
 	}
