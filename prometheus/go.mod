@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/prometheus/client_golang v1.25.0
-	github.com/quorumlock/redlock v0.0.0-20270105205417-f4b4355d39c2
+	github.com/quorumlock/redlock v0.0.0-20270105211130-35826e302734
 )
 
 require (
