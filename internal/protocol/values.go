@@ -145,10 +145,3 @@ func LockerIDOf(value string) string { return value[:min(len(value), LockerIDLen
 func WaiterName(value string, ttl time.Duration) string {
 	return strconv.FormatInt(CeilMillis(ttl), 10) + "|" + value
 }
-
-// ParseWaiterName is the reverse of [WaiterName]. ok is false if the text is no such name.
-func ParseWaiterName(name string) (value string, ttl time.Duration, ok bool) {
-	digits, value, found := strings.Cut(name, "|")
-	millis, err := strconv.ParseInt(digits, 10, 64)
-	return value, time.Duration(millis) * time.Millisecond, found && err == nil
-}

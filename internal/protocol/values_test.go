@@ -31,15 +31,6 @@ func TestIndexOfSlotFor(t *testing.T) {
 	}
 }
 
-// A waiter's name in a queue has the format "TTL in ms|lock value".
-func TestParseWaiterNameRequiresATTLAndASeparator(t *testing.T) {
-	t.Parallel()
-	for name, isName := range map[string]bool{"1|v": true, "1|": true, "1": false, "x|v": false, "|v": false} {
-		_, _, ok := ParseWaiterName(name)
-		require.Equal(t, name, ok, isName)
-	}
-}
-
 func TestQueueEntriesAreOrderedByTicketThenName(t *testing.T) {
 	t.Parallel()
 	queue := []QueueEntry{{Waiter: "c", Ticket: 1}, {Waiter: "a", Ticket: 2}, {Waiter: "b", Ticket: 2}}

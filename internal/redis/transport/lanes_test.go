@@ -37,3 +37,21 @@ func TestRestingRouterClosesItsLanes(t *testing.T) {
 		f.run("continue")
 	})
 }
+
+// While lanes are in use, they get the requests, so only they can notice that the proxy is still unresponsive.
+func TestSilenceOnALaneProlongsTheUseOfLanes(t *testing.T) {
+	t.Parallel()
+	runSimulated(t, func(f *nodeFixture) {
+		options := nodeapi.Options{Timeout: f.options.Timeout, Rules: protocol.Rules{BestEffort: true}}
+		r := NewRouter(goredis.New(f.appClient, f.options.Timeout, 0), options)
+		defer r.Close()
+		r.facts.AssumeProxy()
+		r.recordSilence()
+		firstEnd := *r.lanesEndAt.Load()
+		f.run("pause")
+		r.Send(f.parseRequest(splitWords("acquire k mine")), func(protocol.Reply) {})
+		f.run("sleep 1s")
+		require.Equal(f.t, "prolonged", r.lanesEndAt.Load().After(firstEnd), true)
+		f.run("continue")
+	})
+}

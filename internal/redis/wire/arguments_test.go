@@ -141,6 +141,7 @@ func TestOnlyRequestsThatAgreeInTheSharedArgumentsShareACommand(t *testing.T) {
 		"another standing":  {acquire, protocol.Acquire{TTL: second, Standing: protocol.InTurn}.Request(), false},
 		"another operation": {acquire, extend, false},
 		"a check":           {extend, protocol.Extend{TTL: second, Check: true}.Request(), false},
+		"a placeholder":     {extend, protocol.Extend{TTL: second, Placeholder: true}.Request(), false},
 		"any two releases":  {protocol.Release{}.Request(), protocol.Release{RepeatFor: minute}.Request(), true},
 		"a one-key script":  {inspect, inspect, false},
 	} {

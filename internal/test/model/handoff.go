@@ -2,7 +2,9 @@ package model
 
 import (
 	"cmp"
+	"strconv"
 	"strings"
+	"time"
 
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/protocol"
@@ -39,7 +41,7 @@ func (s *Server) giveToWaiter(rules *protocol.Rules, req *protocol.Request, hold
 	if req.Suffix != "" && !permit && !stillWaits {
 		next.waiter = q.successor(slot)
 	}
-	value, ttl, ok := protocol.ParseWaiterName(next.waiter)
+	value, ttl, ok := parseWaiterName(next.waiter)
 	if !ok || !next.acceptsHandoff() || !next.canUse(slot) {
 		return false
 	}
@@ -166,4 +168,11 @@ func (s *Server) relay(req *protocol.Request) any {
 		isInformed[locker] = true
 	}
 	return boolResult(anyWasTold)
+}
+
+// parseWaiterName is the reverse of [protocol.WaiterName]. ok is false if the text is no such name.
+func parseWaiterName(name string) (value string, ttl time.Duration, ok bool) {
+	digits, value, found := strings.Cut(name, "|")
+	millis, err := strconv.ParseInt(digits, 10, 64)
+	return value, time.Duration(millis) * time.Millisecond, found && err == nil
 }
