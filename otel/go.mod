@@ -3,7 +3,7 @@ module github.com/quorumlock/redlock/otel
 go 1.26.0
 
 require (
-	github.com/quorumlock/redlock v0.0.0-20270105211130-35826e302734
+	github.com/quorumlock/redlock v0.0.0-20270105215903-bb270c0beaa7
 	go.opentelemetry.io/otel v1.47.0
 	go.opentelemetry.io/otel/metric v1.47.0
 	go.opentelemetry.io/otel/sdk v1.47.0

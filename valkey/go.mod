@@ -3,7 +3,7 @@ module github.com/quorumlock/redlock/valkey
 go 1.26.0
 
 require (
-	github.com/quorumlock/redlock v0.0.0-20270105211130-35826e302734
+	github.com/quorumlock/redlock v0.0.0-20270105215903-bb270c0beaa7
 	github.com/valkey-io/valkey-go v1.0.80
 )
 

@@ -9,7 +9,7 @@ require (
 	github.com/jackc/pgx/v5 v5.13.0
 	github.com/lib/pq v1.12.3
 	github.com/prometheus/client_golang v1.25.0
-	github.com/quorumlock/redlock v0.0.0-20270105211130-35826e302734
+	github.com/quorumlock/redlock v0.0.0-20270105215903-bb270c0beaa7
 	github.com/quorumlock/redlock/gocron v0.0.0
 	github.com/quorumlock/redlock/otel v0.0.0
 	github.com/quorumlock/redlock/prometheus v0.0.0
