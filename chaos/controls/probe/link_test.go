@@ -185,3 +185,10 @@ func (l *link) Listen(id string, onMessage func(protocol.Message), up func(bool)
 		}
 	}, up)
 }
+
+// heldBackCount takes the mutex, because a catch-up may send a request at any time.
+func (l *link) heldBackCount() int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.heldBack)
+}

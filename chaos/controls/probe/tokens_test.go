@@ -60,7 +60,7 @@ var tokenSchedules = schedules{
 		b.heal(5)
 		time.Sleep(ttl / 4) // The next periodic check of b starts its catch-up.
 		b.dropRequests(hasOp(protocol.OpCatchUp), 5)
-		f.Require(len(a.links[4].heldBack) > 0, "client 1 sends the token floor to node 5")
+		f.Require(a.links[4].heldBackCount() > 0, "client 1 sends the token floor to node 5")
 		c.partition(3, 4)
 		c.configure(func(l *link) { l.clientClockLead = 30 * time.Second })
 		c.MustLock(plain).Unlock()
