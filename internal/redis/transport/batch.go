@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -29,7 +30,7 @@ func (w *worker) takeBatchLocked() {
 	// The last renewal may have been large enough to fill the places of the ordinary queue too.
 	w.fillBatchLocked(&n.queues.ordinary, max(maxBatchSize, w.batchCost+minOrdinaryCallsPerBatch))
 	if len(w.batch) > 1 {
-		w.moveReleasesFirst()
+		groupByOperation(w.batch)
 	}
 }
 
@@ -89,37 +90,33 @@ func (w *worker) fillBatchLocked(queue *callQueue, size int) {
 	queue.removeFirst(taken)
 }
 
-// moveReleasesFirst puts the releases of a batch before its acquires. Each kind then needs only one command, and
-// an acquire may find its key just released. Requests for different values may safely run in any order. The batch
-// is left as it is if it has other operations, or if a release would overtake its own acquire.
-func (w *worker) moveReleasesFirst() {
-	// A release is compared with the acquires before it only if one of those may have its key.
-	var hasAcquire [keyspace.CounterCount]bool
-	for i, c := range w.batch {
-		keyHash := protocol.Prepared(c.req).KeyHash
-		switch c.req.Op {
-		case protocol.OpAcquire:
-			hasAcquire[keyHash] = true
-		case protocol.OpRelease:
-			isOwnAcquire := func(earlier *call) bool {
-				return earlier.req.Op == protocol.OpAcquire && earlier.req.Value == c.req.Value
-			}
-			if hasAcquire[keyHash] && slices.ContainsFunc(w.batch[:i], isOwnAcquire) {
-				return
-			}
-		default:
+// groupRanks orders the operations whose requests can share a command. The others have the rank 0. Releases come first,
+// so that an acquire may find its key just released.
+var groupRanks = [protocol.OpCount]int8{
+	protocol.OpRelease: 1, protocol.OpExpire: 2, protocol.OpExtend: 3, protocol.OpResume: 4, protocol.OpAcquire: 5,
+}
+
+// groupByOperation sorts a batch by groupRanks, so that each operation needs only one command. The batch is left as it is
+// if it has other operations, or if a request would overtake one that it may depend on.
+func groupByOperation(batch []*call) {
+	// A request is compared with the earlier ones only if it may overtake one for the same key.
+	var highestRankByKeyHash [keyspace.CounterCount]int8
+	for i, c := range batch {
+		rank := groupRanks[c.req.Op]
+		highestRank := &highestRankByKeyHash[protocol.Prepared(c.req).KeyHash]
+		if rank == 0 || rank < *highestRank && slices.ContainsFunc(batch[:i], c.mustFollow) {
 			return
 		}
+		*highestRank = max(*highestRank, rank)
 	}
-	releases := w.batch[:0]
-	acquires := w.batchAcquires[:0]
-	for _, c := range w.batch {
-		if c.req.Op == protocol.OpRelease {
-			releases = append(releases, c)
-		} else {
-			acquires = append(acquires, c)
-		}
+	slices.SortStableFunc(batch, func(a, b *call) int { return cmp.Compare(groupRanks[a.req.Op], groupRanks[b.req.Op]) })
+}
+
+// mustFollow reports whether the call must keep its order with an earlier one. Requests for the same key must, except
+// that a release may overtake the acquire of another value.
+func (c *call) mustFollow(earlier *call) bool {
+	if c.req.Op == protocol.OpRelease && earlier.req.Op == protocol.OpAcquire {
+		return c.req.Value == earlier.req.Value
 	}
-	copy(w.batch[len(releases):], acquires)
-	w.batchAcquires = acquires
+	return c.req.Op != earlier.req.Op && c.req.Key == earlier.req.Key
 }

@@ -47,8 +47,6 @@ type worker struct {
 	batch []*call
 	// batchCost is the total protocol.Cost of the calls that were taken into batch.
 	batchCost int
-	// batchAcquires is scratch space for moveReleasesFirst.
-	batchAcquires []*call
 	// sent has an element for each call of the batch. It is empty if the batch was not sent.
 	sent     []sentCall
 	pipeline pipeline.Pipeline[call]

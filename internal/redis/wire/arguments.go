@@ -10,11 +10,15 @@ import (
 // This file has the argument functions for locks, handoffs and the restart guard. Each lists the ARGV of its script in
 // order. The type argumentCodec explains how one function serves both to write and to read them.
 
-func acquireArguments(c *argumentCodec, req *protocol.Request) {
+func grantArguments(c *argumentCodec, req *protocol.Request) {
 	c.preparedTTL(&req.TTL)
 	c.fencingFlagArgument()
 	c.restartGuardArguments()
 	c.evictionStateArgument()
+}
+
+func acquireArguments(c *argumentCodec, req *protocol.Request) {
+	grantArguments(c, req)
 	c.queueStandingArgument(&req.Standing)
 }
 
@@ -35,14 +39,9 @@ func releaseArgumentsPerLock(c *argumentCodec, req *protocol.Request) {
 	c.stringArgument(&req.OldValue)
 }
 
-func resumeArguments(c *argumentCodec, req *protocol.Request) {
-	c.preparedValue(&req.Value)
-	c.preparedTTL(&req.TTL)
-	c.restartGuardArguments()
-	c.tokenCounterArgumentIfFencing()
-	c.preparedToken(&req.Token)
+func resumeArgumentsPerLock(c *argumentCodec, req *protocol.Request) {
+	acquireArgumentsPerLock(c, req)
 	c.stringArgument(&req.OldValue)
-	c.evictionStateArgument()
 }
 
 func fenceArguments(c *argumentCodec, req *protocol.Request) {
@@ -53,7 +52,7 @@ func fenceArguments(c *argumentCodec, req *protocol.Request) {
 	c.layoutArgument()
 }
 
-func expireArguments(c *argumentCodec, req *protocol.Request) {
+func expireArgumentsPerLock(c *argumentCodec, req *protocol.Request) {
 	c.preparedValue(&req.Value)
 	c.stringArgument(&req.Next)
 	c.millisArgument(&req.Live)

@@ -1,16 +1,12 @@
 package wire
 
-import (
-	"time"
-
-	"github.com/quorumlock/redlock/internal/protocol"
-)
+import "github.com/quorumlock/redlock/internal/protocol"
 
 // This file has the argument functions of extend.lua, which serves both OpExtend and OpExtendMany.
 
 func extendArguments(c *argumentCodec, req *protocol.Request) {
 	c.valuesOnly = req.Op == protocol.OpExtendMany && !req.Repair
-	c.sharedTTLArgument(&req.TTL)
+	c.sharedTTLArgument(req)
 	c.fencingFlagArgument()
 	c.restartGuardArguments()
 	c.failoverLagArgument()
@@ -48,15 +44,16 @@ func extendManyArguments(c *argumentCodec, req *protocol.Request) {
 	}
 }
 
-// sharedTTLArgument writes or reads the TTL of all locks in the command, which is empty if each has its own.
-func (c *argumentCodec) sharedTTLArgument(field *time.Duration) {
+// sharedTTLArgument writes or reads the TTL of all locks in the command, which is empty if each has its own. Placeholders
+// always have their own, because each has a different time left.
+func (c *argumentCodec) sharedTTLArgument(req *protocol.Request) {
 	if c.decoding {
 		word := c.read()
 		c.ttlPerLock = word == ""
-		*field = wordToDuration(word)
+		req.TTL = wordToDuration(word)
 		return
 	}
-	c.ttlPerLock = c.prepared.All != nil && c.prepared.All.TTLMillis != nil
+	c.ttlPerLock = req.Placeholder || c.prepared.All != nil && c.prepared.All.TTLMillis != nil
 	c.writeIf(!c.ttlPerLock, c.prepared.TTLMillis)
 }
 

@@ -66,10 +66,11 @@ var operations = [protocol.OpCount]operation{
 		nonIdempotentResult: resultYes,
 	},
 	protocol.OpResume: {
-		script:      newScript(guardLua, queueLua, longLocksLua, include("barrier", "holds-key", "cut-value", "resume")),
-		keys:        []keyKind{lockKeys, guardKeys},
-		arguments:   resumeArguments,
-		parseResult: parseGrant,
+		script:           newScript(guardLua, queueLua, longLocksLua, include("barrier", "holds-key", "cut-value", "each-lock", "resume")),
+		keys:             []keyKind{lockKeys, guardKeys},
+		arguments:        grantArguments,
+		argumentsPerLock: resumeArgumentsPerLock,
+		parseResult:      parseGrant,
 	},
 	protocol.OpFence: {
 		script:      newScript(lazyVoteLua, include("clock", "check-old-master", "readers", "holds-key", "raise-token")),
@@ -78,9 +79,9 @@ var operations = [protocol.OpCount]operation{
 		parseResult: parseYesOrNo,
 	},
 	protocol.OpExpire: {
-		script:              newScript(releaseLua, include("holds-key", "release-to-placeholder")),
+		script:              newScript(releaseLua, include("holds-key", "each-lock", "release-to-placeholder")),
 		keys:                []keyKind{lockKeys},
-		arguments:           expireArguments,
+		argumentsPerLock:    expireArgumentsPerLock,
 		parseResult:         parseYesOrNo,
 		nonIdempotentResult: resultYes,
 	},
@@ -258,10 +259,13 @@ func TakesSeveralLocks(op protocol.Op) bool { return operations[op].argumentsPer
 // CanShareCommand reports whether two requests may be sent in one command. A command has some arguments
 // only once for all its locks, such as the TTL, so the requests must agree in those.
 func CanShareCommand(a, b *protocol.Request) bool {
-	if a.Op != b.Op || !TakesSeveralLocks(a.Op) {
+	switch {
+	case a.Op != b.Op || !TakesSeveralLocks(a.Op):
 		return false
+	case protocol.IsRelease(a.Op), a.Placeholder && b.Placeholder:
+		return true
 	}
-	return a.Op == protocol.OpRelease || (a.TTL == b.TTL && a.Standing == b.Standing && a.Check == b.Check && a.Placeholder == b.Placeholder)
+	return a.TTL == b.TTL && a.Standing == b.Standing && a.Check == b.Check && a.Placeholder == b.Placeholder
 }
 
 // IsUnrepeatable reports whether running the request again would give a different result. That is so if

@@ -1,25 +1,29 @@
--- This script releases a lock, but keeps its name taken for the rest of a MinHold (R11). The key gets
+-- This script releases locks, but keeps their names taken for the rest of a MinHold (R11). Each key gets
 -- a placeholder that nobody holds, so a late request about the old value can neither end nor prolong
 -- it.
 --
--- KEYS[1]     the key of the lock
--- ARGV[1]     the holder's value
--- ARGV[2]     the placeholder
--- ARGV[3]     the TTL of the placeholder in ms
--- Result      1 if the key held the holder's value, else 0
+-- KEYS[1…n]   the keys of the locks
+-- ARGV[1…]    for each lock: the holder's value, the placeholder, and the TTL of the placeholder in ms
+-- Result      a list with one of these for each lock: 1 if the key held the holder's value; 0 if it did not; or an
+--               error of Redis
 
-local key, value = KEYS[1], ARGV[1]
-allow_writes_when_full(key)
-lift_barrier(key, redis.pcall('GET', key))
-unlist_long_lock(key, value, released_mark)
-if not holds_key(key, value) then
-  redis.pcall('DEL', replacement_key(key, value))
-  return 0
-elseif is_reader(value) then
-  replace_reader(key, value, ARGV[2], ARGV[3])
-else
-  redis.call('SET', key, ARGV[2], 'PX', ARGV[3])
+local function release_to_placeholder(i)
+  local key = KEYS[i]
+  local value, placeholder, ttl = unpack(ARGV, 3 * i - 2, 3 * i)
+  lift_barrier(key, redis.pcall('GET', key))
+  unlist_long_lock(key, value, released_mark)
+  if not holds_key(key, value) then
+    redis.pcall('DEL', replacement_key(key, value))
+    return 0
+  elseif is_reader(value) then
+    replace_reader(key, value, placeholder, ttl)
+  else
+    redis.call('SET', key, placeholder, 'PX', ttl)
+  end
+  -- The woken waiter polls, and so learns when the placeholder expires.
+  wake_waiters(key)
+  return 1
 end
--- The woken waiter polls, and so learns when the placeholder expires.
-wake_waiters(key)
-return 1
+
+allow_writes_when_full(KEYS[1])
+return for_each_lock(#KEYS, release_to_placeholder)
