@@ -3,6 +3,7 @@ package subscriptions
 import (
 	"time"
 
+	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/locker/broadcast"
 	"github.com/quorumlock/redlock/internal/nodeapi"
 	"github.com/quorumlock/redlock/internal/protocol"
@@ -19,11 +20,18 @@ const (
 
 	// maxRelaysUnderWay limits the releases that are being relayed, since a node may fail under thousands of locks.
 	maxRelaysUnderWay = 256
+
+	// relayedSlots is how many slots of a semaphore are relayed, which is enough to keep the other side working. Each relay
+	// reads the whole queue, so relays for hundreds of permits would make busy nodes miss further releases.
+	relayedSlots = 16
 )
 
 // RelayIfStranded relays a release if it has failed on a node for which mayHaveValue is true. All nodes must have answered
 // the release, or have failed to.
 func (m *Manager) RelayIfStranded(release *broadcast.Broadcast, mayHaveValue func(i int) bool) {
+	if _, slot, _ := keyspace.ParseSlot(release.Request.Key); slot >= relayedSlots {
+		return
+	}
 	votes := release.Tally().Votes
 	isStranded := false
 	var reachable []nodeapi.Node
