@@ -99,10 +99,10 @@ end
 -- returns false if no reader remains.
 local function expire_with_last_reader(key)
   local readers = readers_key(key)
-  local found = redis.pcall('ZREVRANGE', readers, 0, 0, 'WITHSCORES')
+  local found = redis.pcall('ZREVRANGE', readers, '0', '0', 'WITHSCORES')
   -- The set vanishes with its last member. While its hash slot moves, a command that names a missing key may fail.
   if found.err and not string.find(found.err, 'non local key', 1, true) then
-    found = redis.call('ZREVRANGE', readers, 0, 0, 'WITHSCORES') -- This raises the error.
+    found = redis.call('ZREVRANGE', readers, '0', '0', 'WITHSCORES') -- This raises the error.
   end
   if not found[2] then
     redis.call('DEL', key)
@@ -142,7 +142,7 @@ local function add_reader(key, value, ttl, holder)
     redis.call('DEL', readers)
   elseif now_micros() % 8 == 0 then
     -- One call in eight removes up to 16 expired readers.
-    for _, expired in ipairs(redis.call('ZRANGEBYSCORE', readers, 0, string.format('%.0f', now_millis()), 'LIMIT', 0, 16)) do
+    for _, expired in ipairs(redis.call('ZRANGEBYSCORE', readers, '0', string.format('%.0f', now_millis()), 'LIMIT', '0', '16')) do
       redis.call('ZREM', readers, expired)
     end
   end

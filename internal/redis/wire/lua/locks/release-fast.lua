@@ -13,7 +13,8 @@ local function release_fast()
   for i = 1, #keys do
     local queue, slots_queue = queue_key(keys[i])
     local restores_value = argv[2 * i] ~= ''
-    if slots_queue or restores_value then
+    local for_reader = string.byte(argv[2 * i - 1], ${reader_mark_position}) == 126 -- That is a tilde.
+    if slots_queue or restores_value or for_reader then
       return nil
     end
     queues[i] = queue

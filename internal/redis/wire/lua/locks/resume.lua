@@ -20,17 +20,16 @@ local function resume(i)
   end
   local key = KEYS[i]
   local value, counter, proposal, old = unpack(ARGV, 4 * i + 2, 4 * i + 5)
-  lift_barrier(key, redis.call('GET', key))
-  local holds_old = not holds_set(old) and holds_key(key, old)
-  if not holds_old and not holds_key(key, value) then
+  local holder = lift_barrier(key, redis.call('GET', key))
+  local holds_old = not holds_set(old) and holds_key(key, old, holder)
+  if not holds_old and not holds_key(key, value, holder) then
     -- The user may lack the right to read this record.
     local replacement = redis.pcall('GET', replacement_key(key, old))
-    if type(replacement) == 'string' and holds_key(key, replacement) then
+    if type(replacement) == 'string' and holds_key(key, replacement, holder) then
       return {'resuming'}
     end
-    return {redis.call('PTTL', key), cut_value(redis.call('GET', key)) or ''}
+    return {redis.call('PTTL', key), cut_value(holder) or ''}
   end
-  allow_writes_when_full(key)
   -- The old value stays listed until its release, because a failed Resume restores it.
   if tonumber(ttl) > max_ttl then
     if is_covered_by_quarantine(key, holds_old and old or value, ttl, max_ttl) then
@@ -50,7 +49,7 @@ local function resume(i)
       redis.call('SET', key, value, 'PX', ttl)
     end
   else
-    add_reader(key, value, ttl)
+    add_reader(key, value, ttl, holder)
     if is_reader(old) then
       redis.call('ZREM', readers_key(key), old)
       expire_with_last_reader(key)
@@ -65,4 +64,7 @@ local function resume(i)
   return max_token and raise_counter(KEYS[n + 2], counter, proposal, floor, max_token) or 0
 end
 
+if not abstention then
+  allow_writes_when_full(KEYS[1])
+end
 return for_each_lock(n, resume)
