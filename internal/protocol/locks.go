@@ -18,6 +18,9 @@ type Acquire struct {
 	ProposedToken uint64
 	// Standing says whether the request must give way to queued waiters, even if a key is free.
 	Standing Standing
+	// SlotCount is the size of the semaphore if Key is a slot that the client has guessed, and otherwise 0. A node that
+	// refuses a guess lists the free slots in Reply.Listing, so a wrong guess costs no round trip (R15).
+	SlotCount int
 }
 
 func (a Acquire) Request() Request {
@@ -28,6 +31,7 @@ func (a Acquire) Request() Request {
 		TTL:      a.TTL,
 		Token:    a.ProposedToken,
 		Standing: a.Standing,
+		Slots:    a.SlotCount,
 	}
 }
 

@@ -13,8 +13,10 @@ type AcquireAll struct {
 	TTL           time.Duration
 	ProposedToken uint64
 	Standing      Standing
+	// SlotCount has the same meaning as in [Acquire].
+	SlotCount int
 }
 
 func (a AcquireAll) Request() Request {
-	return Request{Op: OpAcquireAll, All: a.Entries, TTL: a.TTL, Token: a.ProposedToken, Standing: a.Standing}
+	return Request{Op: OpAcquireAll, All: a.Entries, TTL: a.TTL, Token: a.ProposedToken, Standing: a.Standing, Slots: a.SlotCount}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/held"
 	"github.com/quorumlock/redlock/internal/locker/settings"
 	"github.com/quorumlock/redlock/internal/locker/waiting"
+	"github.com/quorumlock/redlock/internal/protocol"
 )
 
 // errNeverAttempted is returned if the time of the option Wait runs out before the nodes have given any result.
@@ -72,6 +73,12 @@ type call struct {
 
 	// slotAssignedByQueue is the semaphore slot to ask for when the call's turn in the queue has come.
 	slotAssignedByQueue int
+
+	// isGuessing is true while the call asks for semaphore slots without knowing that they are free.
+	isGuessing bool
+
+	// refusedGuess has the replies to a guess of the current attempt, until the call has used their listings.
+	refusedGuess []protocol.Reply
 
 	// lostSlotRound is the refusal of the last round for a slot in the current attempt of a non-blocking call, or nil.
 	lostSlotRound *claim.Refusal

@@ -57,7 +57,7 @@ func (c *call) listFreeSlots(wanted int) (slotListing, error) {
 // listPages asks the nodes for free semaphore slots, page by page. It stops when it has found the wanted
 // number, or after the last page.
 func (c *call) listPages(wanted int) (slotListing, error) {
-	listing, err := c.listFirstPageWithCatchUp(wanted)
+	listing, err := c.listPage(0, wanted)
 	if err != nil {
 		return slotListing{}, err
 	}
@@ -79,28 +79,15 @@ func (c *call) listPages(wanted int) (slotListing, error) {
 		}
 	}
 	c.lastListing = &listing
-	c.FreeSlots.SetContended(c.semaphore.slots, listing.waitersNeedAllFreeSlots)
 	return listing, nil
-}
-
-// listFirstPageWithCatchUp asks for the first page. If too few nodes vote only because some must first catch up after
-// a quarantine, it waits for them and asks again.
-func (c *call) listFirstPageWithCatchUp(wanted int) (listing slotListing, err error) {
-	for range c.Fleet.MaxCatchUpAttempts() {
-		listing, err = c.listPage(0, wanted)
-		if err != nil || !listing.tally.TooFewVoted() {
-			break
-		}
-		if caughtUp := c.Fleet.AwaitCatchUp(c.ctx, listing.tally, c.waitTimeout()); !caughtUp {
-			break
-		}
-	}
-	return listing, err
 }
 
 // listPage asks the nodes for one page of free slots, starting at firstSlot. It returns as soon as the replies
 // show whether the page has the wanted number of free slots.
 func (c *call) listPage(firstSlot, wanted int) (slotListing, error) {
+	if listing, certain := c.takeListingOfGuess(wanted); certain {
+		return listing, nil
+	}
 	if err := c.awaitAdmission(admission.OrdinaryCost); err != nil {
 		return slotListing{}, err
 	}

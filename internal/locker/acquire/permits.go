@@ -19,6 +19,12 @@ import (
 // a large semaphore, a call that may overtake queued waiters gets extra tries.
 const baseTriesPerPermitSearch = 4
 
+// maxConcurrentPermitSearches limits how many calls of one Locker ask the nodes for a semaphore's free slots at the same
+// time. Further calls that may wait only guess a slot, and then join the queue, where one periodic request serves them all.
+const maxConcurrentPermitSearches = 8
+
+var errOwnCallsCompete = errs.Because(errs.ErrHeld, "other calls are acquiring the available permits")
+
 // attemptPermit makes one attempt to take one permit of a semaphore.
 func (c *call) attemptPermit() error {
 	if c.options.IsTry() && c.firstAttemptDone {
@@ -62,25 +68,25 @@ func (c *call) roundForSlot(targetIndex, slot int) error {
 // searchPermit finds a free semaphore slot and locks it. Unless mayOvertake is set, it does not take a slot
 // that a queued waiter needs.
 func (c *call) searchPermit(mayOvertake bool) error {
+	done, lastRefusal := c.guessSlots(func(guessed []int) error { return c.roundForSlot(0, guessed[0]) })
+	if done {
+		return lastRefusal
+	}
 	slots := c.semaphore.slots
-	endSearch := c.FreeSlots.BeginSearch(slots)
+	otherSearches, endSearch := c.FreeSlots.BeginSearch(slots)
 	defer endSearch()
+	if !mayOvertake && otherSearches >= maxConcurrentPermitSearches && c.hasTimeToQueue() {
+		return cmp.Or[error](lastRefusal, &claim.Refusal{Err: errOwnCallsCompete, FreeIn: settings.Forever})
+	}
 
 	tries := baseTriesPerPermitSearch
-	if mayOvertake {
+	switch {
+	case c.mustYield():
+		tries = 1 // Until a Fair call is in the queue, later calls may overtake it.
+	case mayOvertake:
 		// This call gets extra tries because it cannot fall back on a queue. A node lists only a few free slots
 		// at a time, and many calls may compete for them.
 		tries += slots.Permits / protocol.MaxFreeSlotsListed
-	}
-	var lastRefusal error
-	if slot, ok := c.FreeSlots.Guess(slots, mayOvertake); ok {
-		err := c.roundForFreeSlot(slot, false)
-		if !lostToAnotherClient(err) {
-			return err
-		}
-		c.FreeSlots.SetContended(slots, true)
-		lastRefusal = err
-		tries--
 	}
 	for try := range tries {
 		if lastRefusal != nil && c.attemptIsOverdue() {
@@ -113,8 +119,7 @@ func (c *call) listAndTakeSlot(overtakes bool) (tryAnother bool, err error) {
 	}
 	slot, ok := c.FreeSlots.Pick(c.semaphore.slots, listing.freeSlots)
 	if !ok {
-		return true, claim.Refuse(listing.tally, errs.Because(errs.ErrHeld, "other calls are acquiring the "+
-			"available permits"))
+		return true, claim.Refuse(listing.tally, errOwnCallsCompete)
 	}
 	err = c.roundForFreeSlot(slot, !listing.waitersNeedAllFreeSlots)
 	return lostToAnotherClient(err), err
@@ -122,7 +127,7 @@ func (c *call) listAndTakeSlot(overtakes bool) (tryAnother bool, err error) {
 
 // roundForFreeSlot tries to lock a slot that c.FreeSlots has suggested. spare is true if no waiter needs the slot.
 func (c *call) roundForFreeSlot(slot int, spare bool) error {
-	c.hasTurnInQueue = spare
+	c.hasTurnInQueue = spare && !c.mustYield()
 	err := c.roundForSlot(0, slot)
 	c.hasTurnInQueue = false
 	c.FreeSlots.EndRequest(c.semaphore.slots, slot)
@@ -165,6 +170,11 @@ func (c *call) lostSpareSlotsToRival(err error) bool {
 
 // attemptPermitSet makes one attempt to take several permits of a semaphore. It takes all of them or none.
 func (c *call) attemptPermitSet() error {
+	if !c.firstAttemptDone && !c.hasTurnInQueue {
+		if done, err := c.guessSlots(c.roundForSlots); done {
+			return err
+		}
+	}
 	wanted := len(c.targets)
 	listing, err := c.listFreeSlots(wanted)
 	switch {
@@ -191,10 +201,15 @@ func (c *call) attemptPermitSet() error {
 	if !broadcast.IsMajority(listing.tally.Replies, hasAllSlotsFree) {
 		return c.takeSlotsOneByOne(slots)
 	}
+	return c.roundForSlots(slots)
+}
+
+// roundForSlots asks the nodes to lock one slot for each target, with a single request.
+func (c *call) roundForSlots(slots []int) error {
 	for i, slot := range slots {
 		c.targets[i].key = c.semaphore.slotKey(slot)
 	}
-	return c.attemptSet()
+	return c.roundWithCatchUp(c.targets)
 }
 
 // takeSlotsOneByOne locks each slot with a request of its own. It is needed if every slot is free on a majority

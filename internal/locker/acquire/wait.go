@@ -2,6 +2,7 @@ package acquire
 
 import (
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/quorumlock/redlock/internal/locker/admission"
@@ -9,11 +10,6 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/internal/locker/settings"
 )
-
-// maxConcurrentPermitSearches limits how many calls of one Locker ask the nodes for a semaphore's free slots at
-// the same time. Further calls that may wait join the queue at once, where one periodic request serves them
-// all.
-const maxConcurrentPermitSearches = 8
 
 // wait makes attempts until one wins, or until a holder hands the lock off. Otherwise it returns
 //
@@ -76,21 +72,20 @@ func (c *call) releaseSubscriptions() {
 // shouldQueueFirst reports whether the call should join the queue without trying for the lock first. It should
 // if that attempt would overtake other waiters or would be in vain.
 func (c *call) shouldQueueFirst() bool {
-	if c.queueTopics == nil {
+	if !c.hasTimeToQueue() {
 		return false
 	}
-	if c.timeLeft() < c.settings().NodeTimeout && !c.Subscriptions.Ready() {
-		// Queueing needs a subscription to the nodes' messages, and the call's time could run out before it is ready.
+	if !c.options.Fair && (len(c.targets) > 1 || c.options.Shared) {
+		// That other calls wait is no reason, because they may be readers, or sets that have given way.
 		return false
 	}
-	if len(c.targets) > 1 {
-		// That other calls wait is no reason, because they may be sets that have given way.
-		return c.options.Fair
-	}
-	if c.semaphore != nil && c.FreeSlots.Searchers(c.semaphore.slots) >= maxConcurrentPermitSearches {
-		return true
-	}
-	return c.options.Fair || !c.options.Shared && c.Waiters.Contended(c.queueTopics[0])
+	return slices.ContainsFunc(c.queueTopics, c.Waiters.Contended)
+}
+
+// hasTimeToQueue reports whether the call can use the queues. That needs a subscription to the nodes' messages, and the
+// call's time could run out before it is ready.
+func (c *call) hasTimeToQueue() bool {
+	return c.queueTopics != nil && (c.timeLeft() >= c.settings().NodeTimeout || c.Subscriptions.Ready())
 }
 
 // runAttempt makes one attempt. A non-nil refusal means that it failed but a later attempt may succeed.

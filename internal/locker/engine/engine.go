@@ -161,7 +161,7 @@ func (e *Engine) createComponents() {
 		Claims:        claims,
 		Stuck:         detector,
 	})
-	freeSlots := freeslots.NewCache(e.settings.NodeTimeout)
+	freeSlots := new(freeslots.Cache)
 	heldLocks := held.NewTable(group, subs, waiters, freeSlots, e.setOverloaded)
 	subs.SetListeners(waiters, heldLocks.CheckForMissedRevocations)
 	e.parts = acquire.Acquirer{

@@ -1,8 +1,8 @@
-// Package freeslots caches which slots of a Locker's semaphores were recently free (R15).
+// Package freeslots chooses which slots of a semaphore a Locker requests (R15).
 //
-// Acquiring a permit normally takes two round trips: one to find a free slot, and one to lock it. A hit in the [Cache]
-// saves the first. The Cache also prevents concurrent calls of one Locker from requesting the same slot. Its entries
-// are only hints: a stale entry costs just one failed round.
+// A call does not ask which slots are free before its first round. The [Cache] guesses instead: a slot that was recently
+// free, or else the next in a rotation. The Cache also prevents concurrent calls of one Locker from requesting the same slot. Its
+// entries are only hints, because a node that refuses a guess lists the free slots.
 package freeslots
 
 import (
@@ -24,11 +24,8 @@ type Semaphore struct {
 	Permits int
 }
 
-// Cache has the hints of one Locker. It is safe for concurrent use.
+// Cache has the hints of one Locker. It is safe for concurrent use, and its zero value is empty.
 type Cache struct {
-	// maxAge is how long the Cache trusts the observation that a semaphore had no waiters.
-	maxAge time.Duration
-
 	mu               sync.Mutex
 	hintsByKeyPrefix map[string]*hints
 }
@@ -38,18 +35,15 @@ type hints struct {
 	// probablyFreeSlots lists the slots that may still be free. The last is the most likely.
 	probablyFreeSlots []int
 
+	// rotation counts the guesses without a hint. It starts at a random number, so that Lockers guess different slots.
+	rotation uint64
+
 	// slotsBeingAcquired is the set of slots that this Locker is trying to acquire right now.
 	slotsBeingAcquired map[int]bool
 
 	// callsSearchingForSlot counts the calls that are looking for a free slot without waiting in the nodes' queues.
 	callsSearchingForSlot int
-
-	// lastSeenUncontendedAt is when the nodes last reported that no waiter needed the free slots.
-	lastSeenUncontendedAt time.Time
 }
-
-// NewCache makes an empty Cache, which trusts for maxAge that a semaphore has no waiters.
-func NewCache(maxAge time.Duration) *Cache { return &Cache{maxAge: maxAge} }
 
 // hintsLocked returns the hints for the semaphore whose keys begin with family, and creates them if needed.
 func (c *Cache) hintsLocked(family string) *hints {
@@ -59,25 +53,20 @@ func (c *Cache) hintsLocked(family string) *hints {
 	if c.hintsByKeyPrefix == nil || len(c.hintsByKeyPrefix) >= maxCachedSemaphores {
 		c.hintsByKeyPrefix = make(map[string]*hints)
 	}
-	h := &hints{slotsBeingAcquired: make(map[int]bool)}
+	random := rand.NewPCG(uint64(time.Now().UnixNano()), 0) // With this seed, a simulation can be replayed.
+	h := &hints{rotation: random.Uint64(), slotsBeingAcquired: make(map[int]bool)}
 	c.hintsByKeyPrefix[family] = h
 	return h
 }
 
-// Searchers returns the number of calls that are searching for a free slot; see BeginSearch.
-func (c *Cache) Searchers(s Semaphore) int {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.hintsLocked(s.Family).callsSearchingForSlot
-}
-
-// BeginSearch counts the caller as searching for a free slot, until the caller calls endSearch.
-func (c *Cache) BeginSearch(s Semaphore) (endSearch func()) {
+// BeginSearch counts the caller as searching for a free slot, until the caller calls endSearch. It also returns the number
+// of other calls that are searching.
+func (c *Cache) BeginSearch(s Semaphore) (others int, endSearch func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	h := c.hintsLocked(s.Family)
 	h.callsSearchingForSlot++
-	return func() {
+	return h.callsSearchingForSlot - 1, func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		h.callsSearchingForSlot--
@@ -94,27 +83,37 @@ func (c *Cache) AddReleased(family string, slot int) {
 	}
 }
 
-// Guess returns a slot that may still be free, and marks it as requested until EndRequest. If there are
-// waiters, the nodes have offered that slot to them. So Guess returns a slot only if the caller may overtake
-// waiters, or if there were no waiters a moment ago.
-func (c *Cache) Guess(s Semaphore, mayOvertake bool) (slot int, ok bool) {
+// Guess returns count slots that may be free, and marks them as requested until EndRequest. It returns nil if other calls
+// are requesting too many of the slots.
+func (c *Cache) Guess(s Semaphore, count int) (slots []int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	h := c.hintsLocked(s.Family)
-	if !mayOvertake && time.Since(h.lastSeenUncontendedAt) >= c.maxAge {
-		return 0, false
+	if len(h.slotsBeingAcquired)+count > s.Permits {
+		return nil
 	}
-	for len(h.probablyFreeSlots) > 0 {
-		last := len(h.probablyFreeSlots) - 1
-		slot = h.probablyFreeSlots[last]
-		h.probablyFreeSlots = h.probablyFreeSlots[:last]
+	for len(slots) < count {
+		slot := h.nextGuess(s.Permits)
 		// A negative slot comes from a plain lock whose name only looks like that of a permit.
 		if 0 <= slot && slot < s.Permits && !h.slotsBeingAcquired[slot] {
 			h.slotsBeingAcquired[slot] = true
-			return slot, true
+			slots = append(slots, slot)
 		}
 	}
-	return 0, false
+	return slots
+}
+
+// nextGuess returns the slot that was most recently known to be free. Without one it takes the slots in rotation, which
+// avoids those that the Locker has just acquired.
+func (h *hints) nextGuess(permits int) int {
+	last := len(h.probablyFreeSlots) - 1
+	if last < 0 {
+		h.rotation++
+		return int(h.rotation % uint64(permits))
+	}
+	slot := h.probablyFreeSlots[last]
+	h.probablyFreeSlots = h.probablyFreeSlots[:last]
+	return slot
 }
 
 // Pick returns one of the slots that the nodes have just listed as free, and marks it as requested until
@@ -136,23 +135,12 @@ func (c *Cache) Pick(s Semaphore, free []int) (slot int, ok bool) {
 	return free[0], true
 }
 
-// EndRequest records that the attempt to acquire a slot from Guess or Pick is over.
-func (c *Cache) EndRequest(s Semaphore, slot int) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	delete(c.hintsLocked(s.Family).slotsBeingAcquired, slot)
-}
-
-// SetContended records whether other clients compete for the free slots. If they do, the remembered slots
-// are out of date.
-func (c *Cache) SetContended(s Semaphore, contended bool) {
+// EndRequest records that the attempt to acquire slots from Guess or Pick is over.
+func (c *Cache) EndRequest(s Semaphore, slots ...int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	h := c.hintsLocked(s.Family)
-	if contended {
-		h.lastSeenUncontendedAt = time.Time{}
-		h.probablyFreeSlots = nil
-	} else {
-		h.lastSeenUncontendedAt = time.Now()
+	for _, slot := range slots {
+		delete(h.slotsBeingAcquired, slot)
 	}
 }

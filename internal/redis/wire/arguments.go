@@ -19,7 +19,7 @@ func grantArguments(c *argumentCodec, req *protocol.Request) {
 
 func acquireArguments(c *argumentCodec, req *protocol.Request) {
 	grantArguments(c, req)
-	c.queueStandingArgument(&req.Standing)
+	c.queueStandingArgument(req)
 }
 
 func acquireArgumentsPerLock(c *argumentCodec, req *protocol.Request) {

@@ -2,6 +2,7 @@ package wire
 
 import (
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/quorumlock/redlock/internal/keyspace"
@@ -160,16 +161,23 @@ func (c *argumentCodec) preparedToken(field *uint64) {
 	c.write(c.prepared.Token)
 }
 
-// queueStandingArgument writes or reads whether an acquire gives way to waiters. It writes the frequent values as
-// constants, to avoid an allocation.
-func (c *argumentCodec) queueStandingArgument(field *protocol.Standing) {
+// queueStandingArgument writes or reads whether an acquire gives way to waiters. A guess appends the number of slots,
+// because a further argument would slow down every lock. The frequent values are constants, to avoid an allocation.
+func (c *argumentCodec) queueStandingArgument(acquire *protocol.Request) {
 	switch {
-	case !c.decoding && *field == protocol.Newcomer:
+	case c.decoding:
+		word := wordToText(c.read())
+		standing := strings.TrimRight(word, "0123456789")
+		acquire.Standing = protocol.Standing(standing)
+		acquire.Slots = int(textToNumber(word[len(standing):]))
+	case acquire.Slots > 0:
+		c.write(string(acquire.Standing) + strconv.Itoa(acquire.Slots))
+	case acquire.Standing == protocol.Newcomer:
 		c.write(string(protocol.Newcomer))
-	case !c.decoding && *field == protocol.Trying:
+	case acquire.Standing == protocol.Trying:
 		c.write(string(protocol.Trying))
 	default:
-		c.stringArgument((*string)(field))
+		c.write(string(acquire.Standing))
 	}
 }
 

@@ -125,7 +125,7 @@ var operations = [protocol.OpCount]operation{
 		nonIdempotentResult: resultYes,
 	},
 	protocol.OpSlots: {
-		script:      newScript(queueLua, include("vacancies", "list-free-slots")),
+		script:      newScript(queueLua, include("vacancies", "slot-listing", "list-free-slots")),
 		keys:        []keyKind{lockKeys, queueKey},
 		arguments:   slotsArguments,
 		parseResult: parseSlots,
@@ -265,7 +265,7 @@ func CanShareCommand(a, b *protocol.Request) bool {
 	case protocol.IsRelease(a.Op), a.Placeholder && b.Placeholder:
 		return true
 	}
-	return a.TTL == b.TTL && a.Standing == b.Standing && a.Check == b.Check && a.Placeholder == b.Placeholder
+	return a.TTL == b.TTL && a.Standing == b.Standing && a.Slots == b.Slots && a.Check == b.Check && a.Placeholder == b.Placeholder
 }
 
 // IsUnrepeatable reports whether running the request again would give a different result. That is so if

@@ -28,3 +28,13 @@ func parseSlots(req *protocol.Request, result any) (reply protocol.Reply, ok boo
 	reply.ListsSlots = true
 	return reply, ok && slotsInRange(reply.Free, req.Slots)
 }
+
+// unpackRefusal is unpackList for the refusal of an acquire, which may end with the listing of a semaphore.
+func unpackRefusal(req *protocol.Request, result any, targets ...any) (*protocol.Reply, bool) {
+	var listed []any
+	if req.Slots == 0 || !unpackList(result, append(targets, &listed)...) {
+		return nil, unpackList(result, targets...)
+	}
+	listing, ok := parseSlots(req, listed)
+	return &listing, ok
+}

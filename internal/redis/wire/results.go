@@ -157,11 +157,11 @@ func parseYesOrNo(_ *protocol.Request, result any) (reply protocol.Reply, ok boo
 	return protocol.Reply{Vote: protocol.GrantedIf(result == resultYes)}, result == resultYes || result == resultNo
 }
 
-func parseGrant(_ *protocol.Request, result any) (reply protocol.Reply, ok bool) {
+func parseGrant(req *protocol.Request, result any) (reply protocol.Reply, ok bool) {
 	if token, isToken := result.(int64); isToken {
 		return protocol.Reply{Vote: quorum.Granted, Token: uint64(token)}, true
 	}
-	ok = unpackList(result, &reply.Left, &reply.Holder)
+	reply.Listing, ok = unpackRefusal(req, result, &reply.Left, &reply.Holder)
 	reply.Vote = quorum.Refused
 	return reply, ok
 }

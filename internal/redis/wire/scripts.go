@@ -108,9 +108,10 @@ var (
 	afterFastPathLua = join(lazyVoteAfterDoubtLua, include("guard", "readers", "queue-key", "derived-keys", "queue"))
 
 	// lazyQueueLua is a variant of queueLua that defines the queue functions only when the script calls
-	// queue_functions(). An acquire needs them only if there are readers or waiters. queue-key.lua must come before it.
-	lazyQueueLua = defineLazily("queue_functions", include("readers", "derived-keys", "publish", "queue"),
-		"acquire_shared", "add_more_readers", "is_left_to_waiter")
+	// queue_functions(). An acquire needs them only for readers, waiters and slot listings. queue-key.lua must come before it.
+	lazyQueueLua = defineLazily("queue_functions",
+		include("readers", "derived-keys", "publish", "queue", "vacancies", "slot-listing"),
+		"acquire_shared", "add_more_readers", "is_left_to_waiter", "add_listing")
 
 	// lazyReleaseLua is to releaseLua what lazyQueueLua is to queueLua.
 	lazyReleaseLua = join(

@@ -13,7 +13,7 @@ func acquireAllArguments(c *argumentCodec, req *protocol.Request) {
 	c.restartGuardArguments()
 	c.evictionStateArgument()
 	c.preparedToken(&req.Token)
-	c.queueStandingArgument(&req.Standing)
+	c.queueStandingArgument(req)
 	c.entryValuesAndCounters(req.All)
 }
 
@@ -37,7 +37,7 @@ func parseAcquireAll(req *protocol.Request, result any) (reply protocol.Reply, o
 		return parseGrant(req, result)
 	}
 	var takenKeyNumber int64 // Lua counts from 1.
-	ok = unpackList(result, &reply.Left, &reply.Holder, &takenKeyNumber)
+	reply.Listing, ok = unpackRefusal(req, result, &reply.Left, &reply.Holder, &takenKeyNumber)
 	if !ok || takenKeyNumber < 1 || int(takenKeyNumber) > len(req.All) {
 		return protocol.Reply{}, false
 	}

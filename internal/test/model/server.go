@@ -142,9 +142,9 @@ func boolResult(condition bool) int64 {
 func (s *Server) Answer(rules *protocol.Rules, req *protocol.Request) any {
 	switch req.Op {
 	case protocol.OpAcquire:
-		return s.acquire(rules, req)
+		return s.withListing(req, s.acquire(rules, req))
 	case protocol.OpAcquireAll:
-		return s.acquireAll(rules, req)
+		return s.withListing(req, s.acquireAll(rules, req))
 	case protocol.OpExtend:
 		return s.extend(rules, req)
 	case protocol.OpRelease:

@@ -109,9 +109,6 @@ func (g *guard) startQuarantineIfNeededLocked(req *protocol.Request, replyErr er
 	switch {
 	case replyErr == nodeerror.ErrNoValidEpoch:
 		g.transport.ReconnectLocked(NewHandshake) // The handshake starts the quarantine.
-		if req.Op == protocol.OpSlots {
-			g.everUsedForLocks.Store(true) // A non-blocking permit call sends nothing else until it finds a free slot.
-		}
 		if req.Op == protocol.OpWatch {
 			g.transport.SubmitLocked(*req) // An idle node connects only if it has a request to send.
 		}

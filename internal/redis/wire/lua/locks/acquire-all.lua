@@ -9,14 +9,14 @@
 -- ARGV[4]     the number of nodes
 -- ARGV[5]     the eviction state; see evictions.lua
 -- ARGV[6]     the proposed token
--- ARGV[7]     the standing; see Standing in package protocol
+-- ARGV[7]     the standing and the number of slots, as for acquire.lua
 -- ARGV[8…7+n] the value for each key
 -- ARGV[8+n…]  the numbers of the keys' counters, each only once
 -- Result      one token for all keys (0 without fencing) if every key holds its value now. That
 --               includes keys that held it before, because clients repeat a request after a lost
 --               reply;
 --             {PTTL, value, i} of the holder of KEYS[i], or {-2, '', i} if that key is left to a
---               waiter;
+--               waiter. For guessed slots, the result of list-free-slots.lua follows;
 --             an error of Redis; or the abstention that guard returns
 
 local fencing = ARGV[2] ~= ''
@@ -28,6 +28,13 @@ local abstention, floor, max_ttl = guard(KEYS[n + 1], ARGV[3], ARGV[4], ARGV[5])
 if abstention then
   return abstention
 end
+local standing, slots = string.match(ARGV[7], '^(%a*)(%d*)$')
+
+local function refuse(left, holder, i)
+  local refusal = {left, holder, i}
+  return slots == '' and refusal or queue_functions().add_listing(refusal, KEYS[i], slots)
+end
+
 local free = {}
 -- Usually none of the keys exists, and one command shows that.
 local any_exists = redis.call('EXISTS', unpack(KEYS, 1, n)) > 0
@@ -38,14 +45,14 @@ for i = 1, n do
     return redis.error_reply(holder.err .. ' (' .. KEYS[i] .. ')')
   end
   if holder and holder ~= ARGV[7 + i] then
-    return {redis.call('PTTL', KEYS[i]), cut_value(holder), i}
+    return refuse(redis.call('PTTL', KEYS[i]), cut_value(holder), i)
   end
   free[i] = not holder
 end
-if not any_exists and may_yield_to_waiters(ARGV[7], n) then
+if not any_exists and may_yield_to_waiters(standing, n) then
   for i = 1, n do
-    if queue_functions().is_left_to_waiter(KEYS[i], ARGV[7]) then
-      return {-2, '', i}
+    if queue_functions().is_left_to_waiter(KEYS[i], standing) then
+      return refuse(-2, '', i)
     end
   end
 end

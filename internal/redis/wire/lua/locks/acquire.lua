@@ -9,12 +9,13 @@
 -- ARGV[3]     the fleet's MaxTTL as the client knows it, or '' without the guard
 -- ARGV[4]     the number of nodes
 -- ARGV[5]     the eviction state; see evictions.lua
--- ARGV[6]     the standing; see Standing in package protocol
+-- ARGV[6]     the standing, followed by the number of slots if the keys are guessed; see Acquire in package protocol
 -- ARGV[7…]    for each lock: the holder's value, the number of its counter, and the proposed token
 -- Result      a list with one of these for each lock:
 --             the token (0 without fencing) if the key holds the value now. That includes a key that
 --               held it before, because clients repeat a request after a lost reply;
---             {PTTL, value} of the holder, or {-2, ''} if the key is left to a waiter;
+--             {PTTL, value} of the holder, or {-2, ''} if the key is left to a waiter. For a guessed slot, the
+--               result of list-free-slots.lua follows;
 --             an error of Redis; or the abstention that guard returns
 
 -- find_raised returns the set of the granted locks whose counters a ZADD has raised to their proposals,
@@ -69,7 +70,7 @@ end
 
 local fencing = ARGV[2] ~= ''
 local n = (#ARGV - 6) / 3
-local standing = ARGV[6]
+local standing, slots = string.match(ARGV[6], '^(%a*)(%d*)$')
 local has_waiters = may_yield_to_waiters(standing, n)
 local replies = {}
 -- Counting evictions is slow, so it is not repeated if the fast path has already found none.
@@ -146,10 +147,15 @@ if not abstention and tonumber(ARGV[1]) > max_ttl then
     end
   end
 end
+local shape = 'all usual'
 for i = 1, n do
   local proposal = fencing and ARGV[3 * i + 6] + 0 or 0
   if replies[i] ~= proposal then
-    return replies, 'list'
+    shape = 'list'
+  end
+  local is_refusal = type(replies[i]) == 'table' and type(replies[i][1]) == 'number'
+  if is_refusal and slots ~= '' then
+    queue_functions().add_listing(replies[i], KEYS[i], slots)
   end
 end
-return replies, 'all usual'
+return replies, shape

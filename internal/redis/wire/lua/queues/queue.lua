@@ -235,7 +235,8 @@ end
 
 -- first_is_overdue returns true if the first waiter for a slot has waited for more than 50 ms, so that
 -- a newcomer must not overtake it. That waiter is told that the key is free, which also proves that
--- its Locker is still subscribed. A repair that is expected counts as such a waiter.
+-- its Locker is still subscribed. A repair that is expected counts as such a waiter, and so does any
+-- waiter for the standing 'yield'.
 local function first_is_overdue(queue, key, slot, standing)
   if awaits_repair(queue) then
     return true
@@ -243,6 +244,8 @@ local function first_is_overdue(queue, key, slot, standing)
   local first = first_entry_for(queue, slot)
   if not first or try_overtakes(queue, first, standing) then
     return false
+  elseif standing == 'yield' then
+    return true
   end
   return now_micros() - ticket_of(queue, first) > 50000 and publish_free(first, key)
 end
@@ -257,7 +260,8 @@ local function is_left_to_waiter(key, standing)
 end
 
 -- acquire_shared adds a reader to a key, unless a writer has the key. A writer that is first in the
--- queue keeps the reader out too, unless it is the reader's turn. The function returns three things:
+-- queue keeps the reader out too, unless it is the reader's turn, and so does any waiter if the standing is
+-- 'yield'. The function returns three things:
 -- nil if the reader was added, and otherwise the value in the key; whether the key had readers before;
 -- and whether any reader with this standing may join now.
 local function acquire_shared(key, value, ttl, standing)
@@ -271,7 +275,8 @@ local function acquire_shared(key, value, ttl, standing)
     local queue = queue_key(key)
     local is_kept_for_repair = awaits_repair(queue)
     local first = first_entry_for(queue, 0)
-    local may_pass_first = not first or is_reader(value_of(first)) or try_overtakes(queue, first, standing)
+    local joins_first = first and is_reader(value_of(first)) and standing ~= 'yield'
+    local may_pass_first = not first or joins_first or try_overtakes(queue, first, standing)
     admits_readers = may_pass_first and not is_kept_for_repair
   end
   if admits_readers or had_readers and reader_time_left(key, value, holder) then
@@ -288,7 +293,7 @@ local function release_readers(key, values, holder)
   local readers = readers_key(key)
   local any_released = false
   -- Usually no reader has expired, and then every member of the set has a share.
-  local has_expired = holder == readers_marker and redis.call('ZRANGEBYSCORE', readers, 0, string.format('%.0f', now_millis()), 'LIMIT', 0, 1)[1]
+  local has_expired = holder == readers_marker and redis.call('ZRANGEBYSCORE', readers, '0', string.format('%.0f', now_millis()), 'LIMIT', '0', '1')[1]
   for i, value in ipairs(values) do
     local has_share = holder == readers_marker and (not has_expired or reader_time_left(key, value, holder))
     replies[i] = has_share and redis.call('ZREM', readers, value) > 0 and 1 or 0

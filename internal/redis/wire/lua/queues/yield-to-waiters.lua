@@ -3,7 +3,7 @@
 -- may_yield_to_waiters returns true if a request with this standing leaves free keys to waiters, and
 -- one of the first n keys has a queue. Usually none has, and one command shows that.
 local function may_yield_to_waiters(standing, n)
-  if standing ~= 'new' and standing ~= 'try' then
+  if standing == 'turn' or standing == '' then
     return false
   end
   local queues = {}
