@@ -11,16 +11,18 @@ import (
 	"github.com/quorumlock/redlock/redlocktest"
 )
 
-// BenchmarkPairs runs the rows of the throughput suite, and three nodes, for profiling:
+// BenchmarkPairs runs the rows of the throughput suite, and a few others, for profiling:
 //
 //	go -C bench test -run '^$' -bench 'Pairs/redlock$/64$' -cpuprofile cpu.out
 func BenchmarkPairs(b *testing.B) {
 	redlocktest.RequireServer(b)
 	for _, group := range throughputGroups {
 		for _, c := range group.candidates {
-			benchmarkCandidate(b, c, group.serverOptions...)
+			benchmarkCandidate(b, c)
 		}
 	}
+	benchmarkCandidate(b, candidate{"`redlock`, one node, `Do`", 1, typicalRedlock})
+	benchmarkCandidate(b, candidate{"`redlock`, one node, `Do`, `volatile-lru`", 1, typicalRedlock}, volatileLRU)
 	benchmarkCandidate(b, candidate{"`redlock`, three nodes", 3, redlockOpener()})
 	benchmarkCandidate(b, candidate{"redsync, three nodes", 3, redsyncOpener(tunedClients)})
 	benchmarkCandidate(b, candidate{"redsync, fail-fast, three nodes", 3, redsyncOpener(tunedClients, failFast)})

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -26,7 +27,11 @@ var quorumCandidates = []candidate{
 	{"`redlock`", 5, typicalRedlock},
 }
 
-var quorumCallers = []int{1, 8, 64}
+var (
+	quorumCallers = []int{1, 2, 4, 8, 64}
+	// chartCallers are the columns that fit into the chart.
+	chartCallers = []int{1, 4, 64}
+)
 
 // quorumSuite compares locks on one, three and five nodes with a plain lock on one node.
 func quorumSuite(r *run) {
@@ -47,7 +52,9 @@ func quorumSuite(r *run) {
 			r.set(row, column, "${rate.0} (${ratio.2})<br>$p50 / $p99 ms|${failed.0} failed", n)
 			panel.rates = append(panel.rates, n.get("rate"))
 		}
-		panels = append(panels, panel)
+		if slices.Contains(chartCallers, callers) {
+			panels = append(panels, panel)
+		}
 	})
 	r.note("Each cell shows uncontended lock/unlock cycles per second, the ratio to the plain lock in the same round "+
 		"in parentheses, and p50 / p99 cycle latency. All rows use default go-redis clients and a cancellable "+

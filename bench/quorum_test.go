@@ -28,8 +28,13 @@ func requireChartMatchesTable(t *testing.T, chartFile, grid string) {
 		t.Fatalf("the chart counts failed cycles as throughput:\n%s", grid)
 	}
 	inChart := captures(`>(\d+)</text>`, string(must(os.ReadFile(chartFile))))
-	inTable := captures(`\| (\d+) \(`, grid)
-	if len(inTable) != len(quorumCandidates)*len(quorumCallers) || !slices.Equal(inChart, inTable) {
+	var inTable []string
+	for i, rate := range captures(`\| (\d+) \(`, grid) {
+		if slices.Contains(chartCallers, quorumCallers[i%len(quorumCallers)]) {
+			inTable = append(inTable, rate)
+		}
+	}
+	if len(inTable) != len(quorumCandidates)*len(chartCallers) || !slices.Equal(inChart, inTable) {
 		t.Fatalf("the chart has the rates %v, and the table %v", inChart, inTable)
 	}
 }

@@ -4,35 +4,15 @@ import (
 	"slices"
 
 	"github.com/quorumlock/redlock/redlock"
-	"github.com/quorumlock/redlock/redlocktest"
 )
-
-// volatileLRU gives servers the eviction policy that is common on managed services.
-var volatileLRU = redlocktest.Args("--maxmemory", "1gb", "--maxmemory-policy", "volatile-lru")
 
 // throughputGroup is a set of rows that are interleaved on the same servers and compared with one of them.
 type throughputGroup struct {
-	candidates    []candidate
-	baseline      string
-	serverOptions []redlocktest.Option
+	candidates []candidate
+	baseline   string
 }
 
 var throughputGroups = []throughputGroup{
-	{
-		candidates: []candidate{
-			{"`redlock`, one node, `Do`", 1, typicalRedlock},
-			{"redsync, one node", 1, typicalRedsync()},
-		},
-		baseline: "redsync, one node",
-	},
-	{
-		candidates: []candidate{
-			{"`redlock`, one node, `Do`, `volatile-lru`", 1, typicalRedlock},
-			{"redsync, one node, `volatile-lru`", 1, typicalRedsync()},
-		},
-		baseline:      "redsync, one node, `volatile-lru`",
-		serverOptions: []redlocktest.Option{volatileLRU},
-	},
 	{
 		candidates: singleNodeCandidates,
 		baseline:   singleNodeBaselineName,
@@ -54,9 +34,8 @@ func throughputSuite(r *run) {
 		group.measure(r)
 	}
 	r.note("Uncontended lock/unlock cycles per second, on five nodes unless stated otherwise. Values in parentheses "+
-		"are ratios to a baseline in the same round: redsync with default options for `Do`, redislock for the "+
-		"other single-node rows, and redsync with fail-fast for five nodes. `Do` and its baseline use default "+
-		"go-redis clients, a cancellable context and a blocking call. CPU time and allocations are per cycle. %s", r.setupNote())
+		"are ratios to a baseline in the same round: redislock on one node, and redsync with fail-fast on five. "+
+		"CPU time and allocations are per cycle. %s", r.setupNote())
 }
 
 // measure fills the rows that --rows selects. It adds their baseline, which the ratios need.
@@ -78,5 +57,5 @@ func (g throughputGroup) measure(r *run) {
 			r.set(row, column+": CPU", "${cpu_us.0} + ${servers_us.0} µs[, ${allocs.0} allocations]", cpu)
 		}
 	}
-	r.compare(candidates, []int{1, 8, 64, 256}, report, g.serverOptions...)
+	r.compare(candidates, []int{1, 8, 64, 256}, report)
 }

@@ -23,6 +23,8 @@ func applicationClients(fleet *redlocktest.Fleet) []redis.UniversalClient {
 	return clients
 }
 
+func doNothing(context.Context, *redlock.Lock) error { return nil }
+
 // typicalRedlock makes the call that the README shows.
 func typicalRedlock(fleet *redlocktest.Fleet) subject {
 	bootstrapAMinuteAgo(fleet, nil)
@@ -33,7 +35,6 @@ func typicalRedlock(fleet *redlocktest.Fleet) subject {
 	} else {
 		locker = must(redlock.New(clients))
 	}
-	doNothing := func(context.Context, *redlock.Lock) error { return nil }
 	return subject{
 		cycle: func(ctx context.Context, name string) error {
 			ctx, cancel := context.WithCancel(ctx)

@@ -11,8 +11,8 @@
 //	})
 //
 // Each process creates an Election with the same lock name and a unique identity, and calls [Election.RunGracefully].
-// One process becomes the leader while the others wait. When the leader resigns, leadership is handed off to the next
-// candidate in a single round trip. If the leader crashes, the next candidate takes over once the TTL expires (see
+// One process becomes the leader while the others wait. When the leader resigns, the next candidate takes over within two
+// round trips. If the leader crashes, the next candidate takes over once the TTL expires (see
 // [redlock.WithTTL]).
 //
 // To shut down, cancel ctx on SIGTERM and close the Locker after RunGracefully returns. The leader keeps its lock until

@@ -92,7 +92,7 @@ func Reentrant() LockOption {
 // by the nodes' clocks. Without it, a new caller may acquire a just-released lock ahead of the queue, until the first
 // waiter has been waiting for 50 ms. Ordering requires pub/sub.
 //
-// Fair adds one round trip when there are no waiters. It limits the throughput of a semaphore shared by several Lockers
+// Fair costs nothing while nobody waits. With waiters, it limits the throughput of a semaphore shared by several Lockers
 // to roughly one acquisition per round trip. A multi-lock that uses Fair reserves its available locks for much longer
 // while it waits; see package multilock.
 //

@@ -109,7 +109,7 @@ var heldLockControls = []Control{
 		Search: stack,
 		Edits: []Edit{
 			replace("internal/redis/wire/lua/locks/release-to-placeholder.lua",
-				"redis.call('SET', key, ARGV[2], 'PX', ARGV[3])",
+				"redis.call('SET', key, placeholder, 'PX', ttl)",
 				"redis.call('DEL', key)"),
 		},
 	},
@@ -120,8 +120,8 @@ var heldLockControls = []Control{
 		Search: stack,
 		Edits: []Edit{
 			replace("internal/redis/wire/lua/locks/release-to-placeholder.lua",
-				"redis.call('SET', key, ARGV[2], 'PX', ARGV[3])",
-				"redis.call('SET', key, ARGV[2])"),
+				"redis.call('SET', key, placeholder, 'PX', ttl)",
+				"redis.call('SET', key, placeholder)"),
 		},
 	},
 	{

@@ -2,6 +2,7 @@ package probe
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -244,4 +245,13 @@ func (f *fixture) recordLoad() {
 		}
 		f.Log.Add(r)
 	}
+}
+
+// waitForAnotherLock makes a client subscribe to the nodes' messages and read their clocks. Its calls are not recorded.
+func (f *fixture) waitForAnotherLock(c client) {
+	lock, err := c.locker.Lock(f.Ctx, "other")
+	f.RequireNoError(err)
+	_, err = c.locker.Lock(f.Ctx, "other", redlock.Wait(nodeTimeout))
+	f.Require(errors.Is(err, redlock.ErrHeld), "the second call waits in vain")
+	f.RequireNoError(lock.Unlock(f.Ctx))
 }

@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/protocol"
-	"github.com/quorumlock/redlock/redlock"
 )
 
 // tokenSchedules check that fencing tokens increase, even after a client whose clock is ahead has proposed one. A node
@@ -126,8 +125,9 @@ var tokenSchedules = schedules{
 	},
 	"hand-over without a token": func(f *fixture) {
 		f.subscribes, f.Fencing = true, false
-		// With Fair, the holder subscribes to messages, and so hands the lock off.
-		first, err := f.newClient().locker.Lock(f.Ctx, lockName, redlock.Fair())
+		holder := f.newClient()
+		f.waitForAnotherLock(holder) // A holder that has subscribed to messages hands its lock off.
+		first, err := holder.locker.Lock(f.Ctx, lockName)
 		f.RequireNoError(err)
 		f.Fencing = true
 		f.newClient().WithTimeout(ttl).LockInBackground(plain)

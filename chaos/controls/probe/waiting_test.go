@@ -128,24 +128,13 @@ var waitingSchedules = schedules{
 		c.WithTimeout(2 * ttl).MustLock(plain).Unlock()
 		time.Sleep(time.Until(second.Held.Until()))
 	},
-	// Client a releases the lock without knowing the next waiter, and c asks before b gets the message. Client
-	// b has waited so briefly that the nodes would let a call without Fair overtake it.
-	"Fair unheeded": func(f *fixture) {
-		f.subscribes = true
-		a, b, c := f.newThreeClients()
-		first := a.MustLock(plain)
-		f.Background.Go(func() { b.AssertCanLockWithin(fair, f.RecoveryLimit()) })
-		time.Sleep(nodeTimeout / 10)
-		b.configure(func(l *link) { l.messageDelay = nodeTimeout / 10 })
-		first.Unlock()
-		c.MustLock(fair)
-		time.Sleep(f.RecoveryLimit()) // Client c holds the lock for longer than b may have to wait.
-	},
+	"Fair unheeded":       fairCallAfterPlainRelease,
+	"Fair does not yield": fairCallAfterPlainRelease,
 	// Client c has read the clocks of the nodes, which are then set forward. Client c begins to wait after b.
 	"old clocks": func(f *fixture) {
 		f.subscribes, f.checks.Progress = true, true
 		a, b, c := f.newThreeClients()
-		c.WithName("other").MustLock(fair).Unlock()
+		f.waitForAnotherLock(c)
 		time.Sleep(ttl / 4)
 		c.configure(func(l *link) { l.nodeClockStep = time.Hour })
 		first := a.MustLock(plain)
@@ -227,4 +216,18 @@ var waitingSchedules = schedules{
 		}
 		f.recordLoad()
 	},
+}
+
+// Client a releases the lock without knowing the next waiter, and c asks before b gets the message. Client b has waited so
+// briefly that the nodes would let a call without Fair overtake it.
+func fairCallAfterPlainRelease(f *fixture) {
+	f.subscribes = true
+	a, b, c := f.newThreeClients()
+	first := a.MustLock(plain)
+	f.Background.Go(func() { b.AssertCanLockWithin(fair, f.RecoveryLimit()) })
+	time.Sleep(nodeTimeout / 10)
+	b.configure(func(l *link) { l.messageDelay = nodeTimeout / 10 })
+	first.Unlock()
+	c.MustLock(fair)
+	time.Sleep(f.RecoveryLimit()) // Client c holds the lock for longer than b may have to wait.
 }

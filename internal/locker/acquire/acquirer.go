@@ -7,8 +7,8 @@
 //  2. The call makes attempts until one succeeds (wait.go). Between attempts it waits in the nodes' queues (queue.go).
 //     If there are no queues, it retries with backoff.
 //  3. An attempt to acquire locks is one round (round.go). It waits for admission, creates a claim for each name,
-//     broadcasts a [claim.Bid], and on success turns each claim into a held lock. An attempt to acquire a permit must
-//     first find a free slot, which is one of the locks that make up a semaphore (permits.go).
+//     broadcasts a [claim.Bid], and on success turns each claim into a held lock. A permit is the lock on one slot
+//     of a semaphore. An attempt guesses a free slot (guess.go), and searches if the guess is wrong (permits.go).
 //  4. A waiting call may also receive the lock by handoff, without a round (grant.go).
 //
 // An attempt that the nodes refuse returns a *claim.Refusal. Any other error ends the call. deadline.go implements the
