@@ -11,7 +11,6 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/held"
 	"github.com/quorumlock/redlock/internal/locker/settings"
 	"github.com/quorumlock/redlock/internal/locker/waiting"
-	"github.com/quorumlock/redlock/internal/protocol"
 )
 
 // errNeverAttempted is returned if the time of the option Wait runs out before the nodes have given any result.
@@ -77,10 +76,7 @@ type call struct {
 	// isGuessing is true while the call asks for semaphore slots without knowing that they are free.
 	isGuessing bool
 
-	// refusedGuess has the replies to a guess of the current attempt, until the call has used their listings.
-	refusedGuess []protocol.Reply
-
-	// lostSlotRound is the refusal of the last round for a slot in the current attempt of a non-blocking call, or nil.
+	// lostSlotRound is the refusal of the last round for slots in the current search, or nil.
 	lostSlotRound *claim.Refusal
 
 	// firstSeenByValue maps each value that a non-blocking call has seen in a tie to the start of the first such round.

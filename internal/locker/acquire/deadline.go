@@ -6,6 +6,7 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/claim"
 	"github.com/quorumlock/redlock/internal/locker/errs"
 	"github.com/quorumlock/redlock/internal/locker/settings"
+	"github.com/quorumlock/redlock/quorum"
 )
 
 // This file enforces the option Wait, which limits how long a call waits. While a majority of the nodes
@@ -85,6 +86,9 @@ func (c *call) attemptTimeout() <-chan time.Time {
 // option Wait has run out, it waits only until a majority has voted. Otherwise a split vote could keep the call
 // waiting for a silent node.
 func (c *call) awaitDecision(bid *claim.Bid) error {
+	if c.isGuessing || c.isFirstFairAttempt() && c.hasTimeToQueue() {
+		return c.awaitDecisionBriefly(bid)
+	}
 	err := c.Group.AwaitUntil(c.ctx, bid.Decided(), c.attemptTimeout())
 	if err != errs.ErrWaitOver {
 		return err
@@ -98,6 +102,20 @@ func (c *call) awaitDecision(bid *claim.Bid) error {
 	default:
 		return errs.ErrWaitOver
 	}
+}
+
+// awaitDecisionBriefly is awaitDecision for a call that has a better next step than waiting for a silent node: it can pick
+// another slot, or must take its place in the queue. A split vote is lost once it has taken twice as long as a majority.
+func (c *call) awaitDecisionBriefly(bid *claim.Bid) error {
+	if err := c.Group.Await(c.ctx, bid.MajorityVoted()); err != nil || bid.Outcome() == quorum.Won {
+		return err
+	}
+	if err := c.Group.AwaitUntil(c.ctx, bid.Decided(), time.After(c.Group.Clock.Now().Sub(bid.Start))); err != errs.ErrWaitOver {
+		return err
+	}
+	t := bid.Tally()
+	t.Outcome = quorum.Held
+	return claim.Refuse(t, bid.Explain(t))
 }
 
 // deadline returns when the call gives up, on the Locker's clock. It is zero if the call has no time limit.

@@ -53,11 +53,8 @@ func (c *call) roundForSlot(targetIndex, slot int) error {
 	c.targets[targetIndex].key = c.semaphore.slotKey(slot)
 	err := c.roundWithCatchUp(c.targets[targetIndex : targetIndex+1])
 	refusal := claim.AsRefusal(err)
-	switch {
-	case refusal == nil:
-	case c.options.IsTry():
-		c.lostSlotRound = refusal
-	default:
+	c.lostSlotRound = cmp.Or(refusal, c.lostSlotRound)
+	if refusal != nil && !c.options.IsTry() {
 		// The next attempt may pick another slot. So it need not wait until this slot expires or is released.
 		refusal.FreeIn = settings.Forever
 		refusal.RolledBack = nil
@@ -81,7 +78,7 @@ func (c *call) searchPermit(mayOvertake bool) error {
 
 	tries := baseTriesPerPermitSearch
 	switch {
-	case c.mustYield():
+	case c.isFirstFairAttempt() && c.hasTimeToQueue():
 		tries = 1 // Until a Fair call is in the queue, later calls may overtake it.
 	case mayOvertake:
 		// This call gets extra tries because it cannot fall back on a queue. A node lists only a few free slots
@@ -127,7 +124,7 @@ func (c *call) listAndTakeSlot(overtakes bool) (tryAnother bool, err error) {
 
 // roundForFreeSlot tries to lock a slot that c.FreeSlots has suggested. spare is true if no waiter needs the slot.
 func (c *call) roundForFreeSlot(slot int, spare bool) error {
-	c.hasTurnInQueue = spare && !c.mustYield()
+	c.hasTurnInQueue = spare && !c.isFirstFairAttempt()
 	err := c.roundForSlot(0, slot)
 	c.hasTurnInQueue = false
 	c.FreeSlots.EndRequest(c.semaphore.slots, slot)

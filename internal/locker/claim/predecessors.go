@@ -37,18 +37,15 @@ func (c *Claim) ForgetPredecessorsLocked() {
 // predecessorReleasesLocked returns the requests that release the lock's earlier values. Send them before the lock's own
 // release, so that a wait for that release covers them too (R6).
 func (c *Claim) predecessorReleasesLocked() (requests []protocol.Request) {
+	settings := c.registry.group.Settings
 	for _, p := range c.predecessors {
-		if c.minHold != nil || !c.registry.expiresInAnyQuarantine(p.ttl) {
+		// A longer MaxTTL does not count, because an operator may end such a long quarantine early.
+		expiresInQuarantine := settings.RestartGuard && 0 < p.ttl && p.ttl <= settings.MinQuarantine
+		if !expiresInQuarantine || c.minHold != nil {
 			requests = append(requests, c.predecessorReleaseLocked(p))
 		}
 	}
 	return requests
-}
-
-// expiresInAnyQuarantine reports whether a value with this TTL, which is 0 if unknown, expires before a node that gets it
-// back votes again. A longer MaxTTL does not count, because an operator may end such a long quarantine early.
-func (r *Registry) expiresInAnyQuarantine(ttl time.Duration) bool {
-	return r.group.Settings.RestartGuard && 0 < ttl && ttl <= r.group.Settings.MinQuarantine
 }
 
 // predecessorReleaseLocked returns the request that releases an earlier value. It leaves a placeholder during a MinHold.

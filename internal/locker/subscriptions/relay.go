@@ -21,15 +21,15 @@ const (
 	// maxRelaysUnderWay limits the releases that are being relayed, since a node may fail under thousands of locks.
 	maxRelaysUnderWay = 256
 
-	// relayedSlots is how many slots of a semaphore are relayed, which is enough to keep the other side working. Each relay
-	// reads the whole queue, so relays for hundreds of permits would make busy nodes miss further releases.
-	relayedSlots = 16
+	// maxPermitRelays is the lower limit for all but the first slots of a semaphore. Each relay reads the whole queue, so
+	// relays for hundreds of permits would make busy nodes miss further releases.
+	maxPermitRelays = 16
 )
 
 // RelayIfStranded relays a release if it has failed on a node for which mayHaveValue is true. All nodes must have answered
 // the release, or have failed to.
 func (m *Manager) RelayIfStranded(release *broadcast.Broadcast, mayHaveValue func(i int) bool) {
-	if _, slot, _ := keyspace.ParseSlot(release.Request.Key); slot >= relayedSlots {
+	if _, slot, _ := keyspace.ParseSlot(release.Request.Key); slot >= maxPermitRelays && m.relaysUnderWay.Load() >= maxPermitRelays {
 		return
 	}
 	votes := release.Tally().Votes

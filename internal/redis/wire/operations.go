@@ -66,7 +66,7 @@ var operations = [protocol.OpCount]operation{
 		nonIdempotentResult: resultYes,
 	},
 	protocol.OpResume: {
-		script:           newScript(guardLua, queueLua, longLocksLua, include("barrier", "holds-key", "cut-value", "each-lock", "resume")),
+		script:           newScript(guardLua, queueLua, longLocksLua, include("barrier", "holds-key", "cut-value", "resume")),
 		keys:             []keyKind{lockKeys, guardKeys},
 		arguments:        grantArguments,
 		argumentsPerLock: resumeArgumentsPerLock,
@@ -79,7 +79,7 @@ var operations = [protocol.OpCount]operation{
 		parseResult: parseYesOrNo,
 	},
 	protocol.OpExpire: {
-		script:              newScript(releaseLua, include("holds-key", "each-lock", "release-to-placeholder")),
+		script:              newScript(releaseLua, include("holds-key", "release-to-placeholder")),
 		keys:                []keyKind{lockKeys},
 		argumentsPerLock:    expireArgumentsPerLock,
 		parseResult:         parseYesOrNo,

@@ -10,9 +10,11 @@
 local function release_to_placeholder(i)
   local key = KEYS[i]
   local value, placeholder, ttl = unpack(ARGV, 3 * i - 2, 3 * i)
-  lift_barrier(key, redis.pcall('GET', key))
+  local holder = lift_barrier(key, redis.pcall('GET', key))
   unlist_long_lock(key, value, released_mark)
-  if not holds_key(key, value) then
+  if type(holder) == 'table' then
+    return holder -- The key has another type, which must not prevent the release of the other locks.
+  elseif not holds_key(key, value) then
     redis.pcall('DEL', replacement_key(key, value))
     return 0
   elseif is_reader(value) then
@@ -26,4 +28,8 @@ local function release_to_placeholder(i)
 end
 
 allow_writes_when_full(KEYS[1])
-return for_each_lock(#KEYS, release_to_placeholder)
+local replies = {}
+for i = 1, #KEYS do
+  replies[i] = release_to_placeholder(i)
+end
+return replies, 'list'

@@ -15,12 +15,12 @@ local abstention, floor, max_ttl = guard(KEYS[n + 1], ARGV[3], ARGV[4], eviction
 local max_token = ARGV[2] ~= '' and not abstention and token_cap()
 
 local function resume(i)
-  if abstention then
-    return abstention
-  end
   local key = KEYS[i]
   local value, counter, proposal, old = unpack(ARGV, 4 * i + 2, 4 * i + 5)
-  local holder = lift_barrier(key, redis.call('GET', key))
+  local holder = lift_barrier(key, redis.pcall('GET', key))
+  if type(holder) == 'table' then
+    return holder -- The key has another type, which must not hide the results for the other locks.
+  end
   local holds_old = not holds_set(old) and holds_key(key, old, holder)
   if not holds_old and not holds_key(key, value, holder) then
     -- The user may lack the right to read this record.
@@ -67,4 +67,8 @@ end
 if not abstention then
   allow_writes_when_full(KEYS[1])
 end
-return for_each_lock(n, resume)
+local replies = {}
+for i = 1, n do
+  replies[i] = abstention or resume(i)
+end
+return replies, 'list'

@@ -233,11 +233,10 @@ local function try_overtakes(queue, entry, standing)
   return standing == 'try' and set_size(entry) ~= nil and now_micros() - ticket_of(queue, entry) <= 2000000
 end
 
--- first_is_overdue returns true if the first waiter for a slot has waited for more than 50 ms, so that
--- a newcomer must not overtake it. That waiter is told that the key is free, which also proves that
--- its Locker is still subscribed. A repair that is expected counts as such a waiter, and so does any
--- waiter for the standing 'yield'.
-local function first_is_overdue(queue, key, slot, standing)
+-- must_leave_to_first returns true if an acquire must not overtake the first waiter for a slot: its standing is 'yield',
+-- a repair is expected, or the waiter has waited for more than 50 ms. In the last case the waiter is told that the key is
+-- free, which also proves that its Locker is still subscribed.
+local function must_leave_to_first(queue, key, slot, standing)
   if awaits_repair(queue) then
     return true
   end
@@ -256,7 +255,7 @@ local function is_left_to_waiter(key, standing)
     return false
   end
   local queue, slots_queue, slot = queue_key(key)
-  return first_is_overdue(queue, key, 0, standing) or slots_queue and first_is_overdue(slots_queue, key, slot, standing)
+  return must_leave_to_first(queue, key, 0, standing) or slots_queue and must_leave_to_first(slots_queue, key, slot, standing)
 end
 
 -- acquire_shared adds a reader to a key, unless a writer has the key. A writer that is first in the
