@@ -90,7 +90,8 @@ func Reentrant() LockOption {
 
 // Fair enables first-in, first-out ordering: all waiters that use Fair acquire the lock in arrival order, as measured
 // by the nodes' clocks. Without it, a new caller may acquire a just-released lock ahead of the queue, until the first
-// waiter has been waiting for 50 ms. Ordering requires pub/sub.
+// waiter has been waiting for 50 ms. Ordering requires pub/sub, and does not apply to calls that are only a few round
+// trips apart.
 //
 // Fair costs nothing while nobody waits. With waiters, it limits the throughput of a semaphore shared by several Lockers
 // to roughly one acquisition per round trip. A multi-lock that uses Fair reserves its available locks for much longer
