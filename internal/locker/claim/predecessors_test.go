@@ -29,6 +29,7 @@ func (f *fixture) beginDowngrade(writer *claim.Claim) *claim.Claim {
 func TestEarlierValuesAreReleasedOnlyWithTheLock(t *testing.T) {
 	runWithNodes(t, "Resume and Downgrade", 1, func(f *fixture) {
 		detached := f.NewValue(false, "")
+		f.group.Settings.MinQuarantine = shortTTL - 1 // The writer's value could outlast a quarantine.
 		writer := f.resume(detached)
 		writer.BecomeLockLocked()
 		reader := f.beginDowngrade(writer)
@@ -77,11 +78,37 @@ func TestWhichResumedValuesAreNotReleasedAgain(t *testing.T) {
 }
 
 func TestEarlierValueKeepsTheMinHold(t *testing.T) {
-	runWithNodes(t, "Downgrade", 1, func(f *fixture) {
-		reader := f.beginDowngrade(f.holdOnAllNodes(longTTL))
-		reader.BecomeLockLocked()
-		claim.NewMinHoldLocked(time.Minute, reader)
-		reader.Release(nil)
-		f.assertSent("placeholder 1m0s, placeholder 1m0s")
-	})
+	for _, ttl := range []time.Duration{shortTTL, longTTL} {
+		runWithNodes(t, ttl.String(), 1, func(f *fixture) {
+			reader := f.beginDowngrade(f.holdOnAllNodes(ttl))
+			reader.BecomeLockLocked()
+			claim.NewMinHoldLocked(time.Minute, reader)
+			reader.Release(nil)
+			f.assertSent("placeholder 1m0s, placeholder 1m0s")
+		})
+	}
+}
+
+// A node that gets the writer's value back in a failover or restart does not vote until that value has expired.
+func TestWriterIsReleasedAgainOnlyIfItCouldOutlastAQuarantine(t *testing.T) {
+	for name, row := range map[string]struct {
+		ttl, maxTTL time.Duration
+		hasGuard    bool
+		releases    int
+	}{
+		"the TTL equals the shortest quarantine":  {ttl: shortTTL, maxTTL: shortTTL, hasGuard: true, releases: 1},
+		"the TTL exceeds the shortest quarantine": {ttl: shortTTL + time.Millisecond, maxTTL: longTTL, hasGuard: true, releases: 2},
+		"the guard is off":                        {ttl: shortTTL, maxTTL: shortTTL, releases: 2},
+	} {
+		runWithNodes(t, name, 1, func(f *fixture) {
+			f.group.Settings.RestartGuard = row.hasGuard
+			f.group.Settings.MaxTTL = row.maxTTL
+			reader := f.beginDowngrade(f.holdOnAllNodes(row.ttl))
+			reader.BecomeLockLocked()
+			reader.Release(nil)
+			sent := f.nodes[0].takeRequests()
+			require.Equal(f, "releases", len(sent), row.releases)
+			require.Equal(f, "last value", sent[len(sent)-1].Value, reader.Value())
+		})
+	}
 }

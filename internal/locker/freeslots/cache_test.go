@@ -11,37 +11,27 @@ import (
 	_ "github.com/quorumlock/redlock/internal/test/racecrash" // This lets synctest run under -race.
 )
 
-const maxAge = 100 * time.Millisecond
-
 var (
 	small = Semaphore{Family: "small", Permits: protocol.MaxSlotsReadDirectly}
 	large = Semaphore{Family: "large", Permits: 1000}
 )
 
-// These values of the mayOvertake argument say whether a call may acquire ahead of waiting calls.
-const (
-	withOvertaking    = true
-	withoutOvertaking = false
-)
-
-// guessAll returns the slots that the Cache suggests until it has none left.
-func guessAll(c *Cache, s Semaphore, mayOvertake bool) (slots []int) {
-	for len(slots) <= s.Permits {
-		slot, ok := c.Guess(s, mayOvertake)
-		if !ok {
-			break
-		}
-		slots = append(slots, slot)
-	}
+// guessAndEnd guesses count slots, and ends the request for them.
+func guessAndEnd(c *Cache, s Semaphore, count int) []int {
+	slots := c.Guess(s, count)
+	c.EndRequest(s, slots...)
 	return slots
 }
 
-func assertGuesses(t *testing.T, c *Cache, s Semaphore, mayOvertake bool, want ...int) {
+func assertSlots(t *testing.T, got []int, want ...int) {
 	t.Helper()
-	if got := guessAll(c, s, mayOvertake); !slices.Equal(got, want) {
-		t.Errorf("the guesses are %v, want %v", got, want)
+	if !slices.Equal(got, want) {
+		t.Errorf("the slots are %v, want %v", got, want)
 	}
 }
+
+// cachedSlots returns the slots that Guess prefers to the rotation.
+func cachedSlots(c *Cache, s Semaphore) []int { return c.hintsLocked(s.Family).probablyFreeSlots }
 
 func release(c *Cache, s Semaphore, slots ...int) {
 	for _, slot := range slots {
@@ -51,77 +41,104 @@ func release(c *Cache, s Semaphore, slots ...int) {
 
 // Slots that are out of range or already cached are ignored.
 func TestGuessesAreTheReleasedSlotsOfTheSemaphoreLatestFirst(t *testing.T) {
-	c := NewCache(maxAge)
+	c := new(Cache)
 	release(c, small, 0, -1, 7, small.Permits, small.Permits-1, 0)
-	assertGuesses(t, c, large, withOvertaking)
-	assertGuesses(t, c, small, withOvertaking, small.Permits-1, 7, 0)
+	assertSlots(t, cachedSlots(c, large))
+	assertSlots(t, c.Guess(small, 3), small.Permits-1, 7, 0)
+	assertSlots(t, cachedSlots(c, small))
+}
+
+func TestSlotThatIsReleasedTwiceIsCachedOnce(t *testing.T) {
+	c := new(Cache)
+	release(c, small, 3, 3)
+	assertSlots(t, cachedSlots(c, small), 3)
 }
 
 func TestSlotIsGivenToOneCallAtATime(t *testing.T) {
-	methods := map[string]func(*Cache) (int, bool){
-		"Guess": func(c *Cache) (int, bool) {
+	givesSlot3 := map[string]func(*Cache) bool{
+		"Guess": func(c *Cache) bool {
 			release(c, small, 3)
-			return c.Guess(small, withOvertaking)
+			return slices.Contains(c.Guess(small, 1), 3)
 		},
-		"Pick": func(c *Cache) (int, bool) { return c.Pick(small, []int{3}) },
+		"Pick": func(c *Cache) bool {
+			slot, ok := c.Pick(small, []int{3})
+			return ok && slot == 3
+		},
 	}
-	for firstName, first := range methods {
-		for secondName, second := range methods {
-			c := NewCache(maxAge)
-			if slot, ok := first(c); !ok || slot != 3 {
-				t.Errorf("%s returns %d, %v", firstName, slot, ok)
+	for firstName, first := range givesSlot3 {
+		for secondName, second := range givesSlot3 {
+			c := new(Cache)
+			if !first(c) {
+				t.Errorf("%s withholds a slot that no call has", firstName)
 			}
-			if _, ok := second(c); ok {
+			if second(c) {
 				t.Errorf("%s returns the slot that a call has from %s", secondName, firstName)
 			}
 			c.EndRequest(small, 3)
-			if _, ok := second(c); !ok {
+			if !second(c) {
 				t.Errorf("%s withholds the slot after the request has ended", secondName)
 			}
 		}
 	}
 }
 
-func TestCallThatMayNotOvertakeGuessesOnlyIfRecentlyUncontended(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := NewCache(maxAge)
-		release(c, small, 1)
-		assertGuesses(t, c, small, withoutOvertaking)
-		c.SetContended(small, false)
-		time.Sleep(maxAge - 1)
-		assertGuesses(t, c, small, withoutOvertaking, 1)
-		release(c, small, 2)
-		time.Sleep(time.Nanosecond)
-		assertGuesses(t, c, small, withoutOvertaking)
+// The rotation returns to a slot as late as possible, because the Locker may still hold that slot.
+func TestGuessesWithoutAHintRotateThroughAllSlots(t *testing.T) {
+	c := new(Cache)
+	first := guessAndEnd(c, small, 1)[0]
+	for i := 1; i <= small.Permits; i++ {
+		assertSlots(t, guessAndEnd(c, small, 1), (first+i)%small.Permits)
+	}
+	released := (first + 50) % small.Permits
+	release(c, small, released)
+	assertSlots(t, guessAndEnd(c, small, 2), released, (first+1)%small.Permits)
+}
 
-		// Contention immediately stops guesses for calls that may not overtake, and discards the cached slots.
-		c.SetContended(small, false)
-		c.SetContended(small, true)
-		release(c, small, 3)
-		assertGuesses(t, c, small, withoutOvertaking)
-		assertGuesses(t, c, small, withOvertaking, 3)
+func TestGuessReturnsNothingIfOtherCallsRequestTooManySlots(t *testing.T) {
+	c := new(Cache)
+	requested := c.Guess(small, small.Permits-2)
+	assertSlots(t, c.Guess(small, 3))
+	if rest := c.Guess(small, 2); len(rest) != 2 {
+		t.Errorf("the remaining slots are %v, want two", rest)
+	}
+	assertSlots(t, c.Guess(small, 1))
+	c.EndRequest(small, requested[5], requested[9])
+	assertSlots(t, c.Guess(small, 2), requested[5], requested[9])
+}
+
+// Lockers must guess different slots, but a simulation in virtual time must be repeatable.
+func TestStartOfTheRotationDependsOnlyOnTheClock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		starts := make(map[int]bool)
+		for range 20 {
+			time.Sleep(time.Millisecond)
+			start := new(Cache).Guess(large, 1)[0]
+			assertSlots(t, new(Cache).Guess(large, 1), start)
+			starts[start] = true
+		}
+		if len(starts) < 15 {
+			t.Errorf("20 Lockers have started only at %v", starts)
+		}
 	})
 }
 
 func TestOnlyTheListingOfALargeSemaphoreServesLaterCalls(t *testing.T) {
-	c := NewCache(maxAge)
+	c := new(Cache)
 	c.Pick(small, []int{1, 2, 3})
-	assertGuesses(t, c, small, withOvertaking)
+	assertSlots(t, cachedSlots(c, small))
 
 	picked, _ := c.Pick(large, []int{1, 2, 3})
 	c.EndRequest(large, picked)
-	slots := append(guessAll(c, large, withOvertaking), picked)
+	slots := append(c.Guess(large, 2), picked)
 	slices.Sort(slots)
-	if !slices.Equal(slots, []int{1, 2, 3}) {
-		t.Errorf("the calls get the slots %v, want each listed slot once", slots)
-	}
+	assertSlots(t, slots, 1, 2, 3)
 }
 
 // Lockers with the same listing would collide if each took the same slot.
 func TestLockersPickDifferentSlots(t *testing.T) {
 	picked := make(map[int]bool)
 	for range 200 {
-		slot, _ := NewCache(maxAge).Pick(small, []int{1, 2, 3})
+		slot, _ := new(Cache).Pick(small, []int{1, 2, 3})
 		picked[slot] = true
 	}
 	if len(picked) != 3 {
@@ -130,22 +147,24 @@ func TestLockersPickDifferentSlots(t *testing.T) {
 }
 
 func TestSearchersAreCountedForEachSemaphore(t *testing.T) {
-	c := NewCache(maxAge)
-	endSearch := c.BeginSearch(small)
+	c := new(Cache)
+	_, endSearch := c.BeginSearch(small)
 	c.BeginSearch(small)
 	c.BeginSearch(small)
 	endSearch()
-	if got := []int{c.Searchers(small), c.Searchers(large)}; !slices.Equal(got, []int{2, 0}) {
+	inSmall, _ := c.BeginSearch(small)
+	inLarge, _ := c.BeginSearch(large)
+	if got := []int{inSmall, inLarge}; !slices.Equal(got, []int{2, 0}) {
 		t.Errorf("the searchers are %v, want 2 and 0", got)
 	}
 }
 
 func TestMemoryIsBounded(t *testing.T) {
-	c := NewCache(maxAge)
+	c := new(Cache)
 	for slot := range large.Permits {
 		release(c, large, slot)
 	}
-	if got := len(guessAll(c, large, withOvertaking)); got != protocol.MaxFreeSlotsListed {
+	if got := len(cachedSlots(c, large)); got != protocol.MaxFreeSlotsListed {
 		t.Errorf("%d slots are remembered", got)
 	}
 	for n := range maxCachedSemaphores {
