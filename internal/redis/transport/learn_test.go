@@ -149,8 +149,8 @@ func TestNewEpochAtAHandshakeIsLeftToThePeriodicCheck(t *testing.T) {
 func TestWhenEmptyServerCountsAsDataLoss(t *testing.T) {
 	t.Parallel()
 	for line, hasLostData := range map[string]bool{
-		"acquire k mine": true, "poll k A": true, "slots {s}:permit mine": true,
-		"extend k mine": false, "inspect k": false, "release k mine": false,
+		"acquire k mine": true, "poll k A": true,
+		"slots {s}:permit mine": false, "extend k mine": false, "inspect k": false, "release k mine": false,
 	} {
 		runWithFakes(t, "guard", func(f *fakeFixture) {
 			f.master.stubReplies("admit", noEpoch)

@@ -104,6 +104,26 @@ func TestOrderAndSizeOfBatches(t *testing.T) {
 	}
 }
 
+// Each operation needs only one command if its requests are adjacent. But a request must not overtake another for the same
+// key: a Resume needs the old value, and the listing of a placeholder needs the Expire that stores the placeholder.
+func TestBatchIsGroupedByOperationUnlessThatReordersAKey(t *testing.T) {
+	t.Parallel()
+	for queued, batch := range map[string]string{
+		"acquire a v; resume b w old=o; extend c x placeholder; expire d y; release e z": "1 release 1 expire 1 extend 1 resume 1 acquire",
+		"expire a v; extend a p placeholder; expire b w; extend b q placeholder":         "2 expire 2 extend",
+		"resume a v old=o; release b p; resume c w old=q; release d r":                   "2 release 2 resume",
+		"resume a v old=o; release a o":                                                  "1 resume 1 release",
+		"release b p; resume a v old=o; acquire c w; release a o":                        "1 release 1 resume 1 acquire 1 release",
+		"extend a p placeholder; expire a v":                                             "1 extend 1 expire",
+		"acquire a v; resume a w old=v":                                                  "1 acquire 1 resume",
+		"acquire b w; resume a v old=o; release c p; extend a v repair; release d q":     "1 acquire 1 resume 1 release 1 extend 1 release",
+	} {
+		runWithFakes(t, "", func(f *fakeFixture) {
+			require.Equal(f.t, queued, f.batchesFormedFrom(func() { f.queueAll(queued) }), batch)
+		})
+	}
+}
+
 // A bundle is one ExtendMany for several locks. Two bundles that each fill a batch are queued behind 40 fence requests.
 // Each of the two resulting batches has one bundle and up to 32 of those requests.
 func TestLargeBundlesFillABatchButLeaveRoomForOtherCalls(t *testing.T) {

@@ -28,6 +28,12 @@ var fullRequests = []struct {
 	sends sentSettings
 }{
 	{protocol.Acquire{Key: "k", Value: "v", TTL: second, ProposedToken: 7, Standing: protocol.InTurn}, allButLag},
+	{protocol.Acquire{Key: "k", Value: "v", TTL: second, ProposedToken: 7, Standing: protocol.Yielding}, allButLag},
+	{protocol.Acquire{Key: "k", Value: "v", TTL: second, ProposedToken: 7, Standing: protocol.Trying, SlotCount: 200}, allButLag},
+	{protocol.Acquire{Key: "k", Value: "v", TTL: second, ProposedToken: 7, SlotCount: 3}, allButLag},
+	{protocol.AcquireAll{
+		Entries: []protocol.Entry{{Key: "a", Value: "v"}}, TTL: second, ProposedToken: 7, Standing: protocol.Yielding, SlotCount: 200,
+	}, allButLag},
 	{protocol.AcquireAll{Entries: []protocol.Entry{{Key: "a", Value: "v"}}, TTL: second, ProposedToken: 7}, allButLag},
 	{protocol.Extend{Key: "k", Value: "v", TTL: second, Token: 7, Repair: true, Check: true}, allSettings},
 	{protocol.Extend{Key: "k", Value: "v", TTL: second, Placeholder: true}, allSettings},
@@ -76,6 +82,29 @@ func TestEveryFieldOfARequestReachesTheNode(t *testing.T) {
 			require.Equal(t, "namespace", command.Rules.Namespace, namespace)
 			require.Equal(t, fmt.Sprint(command.Op, " sends the layout"), protocol.LayoutOf(&command.Rules) == protocol.LayoutOf(&rules), c.sends.layout)
 			require.Equal(t, fmt.Sprint(command.Op, " sends the lag"), command.Rules.Lag == second, c.sends.lag)
+		}
+	}
+}
+
+func TestEachRequestOfABatchKeepsItsOwnFields(t *testing.T) {
+	t.Parallel()
+	for _, batch := range [][]protocol.Request{
+		{
+			protocol.Resume{Key: "a", Value: "v", OldValue: "o", TTL: second, ProposedToken: 7}.Request(),
+			protocol.Resume{Key: "b", Value: "w", OldValue: "p", TTL: second, ProposedToken: 8}.Request(),
+		},
+		{
+			protocol.Expire{Key: "a", Value: "v", Placeholder: "p", PlaceholderTTL: second}.Request(),
+			protocol.Expire{Key: "b", Value: "w", Placeholder: "q", PlaceholderTTL: minute}.Request(),
+		},
+		{
+			protocol.Extend{Key: "a", Value: "p", TTL: second, Placeholder: true}.Request(),
+			protocol.Extend{Key: "b", Value: "q", TTL: minute, Placeholder: true}.Request(),
+		},
+	} {
+		command, ok := ParseCommand(encode(protocol.Rules{Guard: true, Fencing: true, MaxTTL: hour, N: 3}, batch, false))
+		if !ok || !reflect.DeepEqual(command.Requests, batch) {
+			t.Errorf("%+v arrives as %+v", batch, command.Requests)
 		}
 	}
 }
@@ -131,6 +160,8 @@ func TestOnlyRequestsThatAgreeInTheSharedArgumentsShareACommand(t *testing.T) {
 	t.Parallel()
 	acquire := protocol.Acquire{Key: "a", TTL: second}.Request()
 	extend := protocol.Extend{Key: "a", TTL: second}.Request()
+	placeholder := protocol.Extend{Key: "a", TTL: second, Placeholder: true}.Request()
+	resume := protocol.Resume{Key: "a", TTL: second}.Request()
 	inspect := protocol.Request{Op: protocol.OpInspect}
 	for name, c := range map[string]struct {
 		a, b   protocol.Request
@@ -143,6 +174,11 @@ func TestOnlyRequestsThatAgreeInTheSharedArgumentsShareACommand(t *testing.T) {
 		"a check":           {extend, protocol.Extend{TTL: second, Check: true}.Request(), false},
 		"a placeholder":     {extend, protocol.Extend{TTL: second, Placeholder: true}.Request(), false},
 		"any two releases":  {protocol.Release{}.Request(), protocol.Release{RepeatFor: minute}.Request(), true},
+		"a guess":           {acquire, protocol.Acquire{TTL: second, SlotCount: 3}.Request(), false},
+		"any two expires":   {protocol.Expire{}.Request(), protocol.Expire{PlaceholderTTL: minute, RepeatFor: hour}.Request(), true},
+		"two placeholders":  {placeholder, protocol.Extend{TTL: minute, Placeholder: true}.Request(), true},
+		"two resumes":       {resume, protocol.Resume{Key: "b", TTL: second}.Request(), true},
+		"a longer resume":   {resume, protocol.Resume{Key: "b", TTL: minute}.Request(), false},
 		"a one-key script":  {inspect, inspect, false},
 	} {
 		require.Equal(t, name, CanShareCommand(&c.a, &c.b), c.shares)

@@ -215,6 +215,12 @@ func TestFastPaths(t *testing.T) {
 	f.requireSameEffects("k", general, acquire("k", writerValue, f.proposedToken()), acquire("k", "rival", f.proposedToken()+1))
 	f.requireSameEffects("k", general, acquire("k", readerValue, f.proposedToken()))
 	f.requireSameEffects(firstPermit, general, acquire(firstPermit, writerValue, f.proposedToken()))
+	for key, slotCount := range map[string]int{"k": 0, firstPermit: 2} {
+		yielding := protocol.Acquire{
+			Key: key, Value: writerValue, TTL: time.Hour, ProposedToken: f.proposedToken(), Standing: protocol.Yielding, SlotCount: slotCount,
+		}
+		f.requireSameEffects(key, general, new(yielding.Request()))
+	}
 
 	release := func(key, restoreValue string) *protocol.Request {
 		return new(protocol.Release{Key: key, Value: writerValue, RestoreValue: restoreValue}.Request())
@@ -227,6 +233,7 @@ func TestFastPaths(t *testing.T) {
 	f.requireSameEffects("k", general, release("k", ""), release("k", ""))
 	f.requireSameEffects("k", general, release("k", "old"))
 	f.requireSameEffects(firstPermit, general, release(firstPermit, ""))
+	f.requireSameEffects("k", general, release("held1", ""), new(protocol.Release{Key: "k", Value: readerValue}.Request()))
 
 	general = sourceWithout(protocol.OpExtend, "replies = prolong_writers(n, shared_argument_count, shared_ttl)")
 	source, _ := wire.ScriptOf(protocol.OpExtend)
