@@ -51,6 +51,7 @@ type comparer struct {
 	mu            sync.Mutex // needed because the node also sends requests in the background
 	modelMessages []string   // messages that the model has published since the last comparison
 	log           []string
+	largestBatch  [protocol.OpCount]int // the most requests that one command of each operation has had
 }
 
 // newComparer starts a server and a model. Requests to the returned node go to both.
@@ -117,6 +118,7 @@ func (comp *comparer) compare(words []any, server node.Result) {
 	if ok {
 		opName = c.Op.String()
 		comp.opCounts[c.Op]++
+		comp.largestBatch[c.Op] = max(comp.largestBatch[c.Op], len(c.Requests))
 	}
 	if c.Op == protocol.OpPoll && server.Err == nil {
 		// The fast path of Poll returns a shorter result, so compare the parsed replies.
