@@ -145,7 +145,7 @@ func TestRetriesAreThrottledDuringAnOutage(t *testing.T) {
 		waitForCallers()
 		c.assertElapsedBetween(0, 500*ms)
 	})
-	// A Fair call starts by queueing, but still makes its own round, so its error can name the failed nodes.
+	// A Fair call makes its own round, so its error can name the failed nodes.
 	modelNodes(3, retryEvery(time.Minute)).subtest(t, "Fair", func(c *client) {
 		c.setLinks(refuseConnections, node1, node2)
 		ctx := c.ctxWithTimeout(70 * sec)

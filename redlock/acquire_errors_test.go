@@ -214,7 +214,7 @@ func TestErrorOfWaitingSetNamesTheLockThatStillBlocksIt(t *testing.T) {
 	})
 }
 
-// A Fair set makes no attempt at all, and waits at the free lock too if another set is ahead of it.
+// A Fair set behind another of its Locker makes no attempt at all, and waits at the free lock too.
 func TestErrorOfSecondFairSetDoesNotNameAFreeLock(t *testing.T) {
 	embeddedNodes(3).run(t, func(fleet *client) {
 		c := fleet.newDirectClient()

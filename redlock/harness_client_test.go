@@ -203,6 +203,14 @@ func (c *client) enqueueBehindHolder(opts ...redlock.LockOption) (holder *client
 	return holder, held, c.enqueueWaiter(blockingLock, opts...)
 }
 
+// subscribeByWaiting makes the Locker wait briefly for "x", after which it stays subscribed for a while.
+func (c *client) subscribeByWaiting() {
+	c.Helper()
+	c.plantForeignLock(100 * ms)
+	c.unlock(c.mustAcquire(blockingLock))
+	c.assertSubscriptions(1)
+}
+
 // startCall runs a call such as Extend in the background. The returned function waits for the result.
 func startCall(call func(context.Context) error) func() error { return startCallAfter(0, call) }
 

@@ -2,6 +2,7 @@ package redlock_test
 
 import (
 	"context"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -121,14 +122,19 @@ func TestForceUnlockJustAfterAHandoff(t *testing.T) {
 	embeddedNodes(3, redlock.WithRevocation()).subtest(t, "before the call has woken", func(holder *client) {
 		other := holder.holdOtherLock()
 		held := holder.mustAcquire(blockingLock)
-		// A Fair call emits WaitStarted when it is already queued, so the observer delays its reaction to the handoff.
+		// A call behind another of its Locker emits WaitStarted when it is already queued, so the observer delays its
+		// reaction to the handoff. The earlier call gives up before the handoff.
+		var waits atomic.Int64
 		c := holder.newClient(redlock.WithRevocation(), redlock.WithObserver(func(_ context.Context, e redlock.Event) {
-			if e.Kind == redlock.WaitStarted {
+			if e.Kind == redlock.WaitStarted && waits.Add(1) == 2 {
 				time.Sleep(100*ms + grantDelay)
 			}
 		}))
+		earlier := c.enqueueWaiter(blockingLock)
+		time.AfterFunc(50*ms, earlier.cancel)
 		pending := c.enqueueWaiter(fairLock)
 		c.unlock(held)
+		c.assertEqual("handoffs", holder.broadcastCount(protocol.OpHandoff), 1)
 		keepsWaiting(c, other, pending)
 	})
 	embeddedNodes(3, redlock.WithRevocation()).subtest(t, "while the call replaces the value", func(c *client) {

@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/test/fakenode"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
@@ -30,32 +29,39 @@ func TestCallsOfOneLockerDoNotCompeteForASlot(t *testing.T) {
 	})
 }
 
-// A slot that was released several times is tried without a search only once, so no round is wasted
-// on a permit that the Locker holds itself.
-func TestReleasedSlotIsRememberedOnce(t *testing.T) {
-	modelNodes(3).run(t, func(c *client) {
-		for range 3 {
-			// After a pause, Acquire searches and leaves the remembered slot unused.
-			c.unlockAndAssertClean(c.mustAcquire(acquirePermit(1)))
-		}
-		permit := c.mustAcquire(tryAcquirePermit(1))
-		time.Sleep(20 * ms)
-		roundsBefore := c.broadcastCount(protocol.OpAcquire)
-		c.assertErrorIs(c.acquireErr(tryAcquirePermit(1)), redlock.ErrHeld)
-		c.assertEqual("rounds", c.broadcastCount(protocol.OpAcquire)-roundsBefore, 0)
-		c.unlockAndAssertClean(permit)
-	})
+// guessRefuser immediately refuses each guess of a slot, without a listing. The guess does not reach the link below.
+type guessRefuser struct{ fakenode.Sender }
+
+func (n guessRefuser) Send(req protocol.Request, done func(protocol.Reply)) {
+	if req.Op == protocol.OpAcquire && req.Slots > 0 {
+		done(protocol.Reply{Vote: quorum.Refused, Sent: true})
+		return
+	}
+	n.Sender.Send(req, done)
+}
+
+// listeningGuessRefuser is a guessRefuser that supports subscriptions.
+type listeningGuessRefuser struct{ *link }
+
+func (n listeningGuessRefuser) Send(req protocol.Request, done func(protocol.Reply)) {
+	guessRefuser{n.link}.Send(req, done)
+}
+
+// withRefusedGuesses returns a Locker on the links of c that finds a slot only through a listing or the queue.
+func (c *client) withRefusedGuesses() *client {
+	return c.withWrappedLinks(func(_ int, n *link) fakenode.Sender { return listeningGuessRefuser{n} })
 }
 
 // A waiter without subscriptions has no queue entry, so its turn never comes. It leaves a free permit
 // to the queued waiters in its first attempt only, or it would starve.
 func TestWaiterOutsideTheQueuesCompetesWhenItRetries(t *testing.T) {
 	modelNodes(3).run(t, func(direct *client) {
-		c := direct.withEditedReplies(func(req protocol.Request, reply *protocol.Reply) {
+		edit := func(req protocol.Request, reply *protocol.Reply) {
 			if req.Op == protocol.OpSlots {
 				reply.HasSpareSlots = false // Other waiters are queued for the free slots.
 			}
-		})
+		}
+		c := direct.withWrappedLinks(func(_ int, n *link) fakenode.Sender { return guessRefuser{replyEditor{Sender: n, edit: edit}} })
 		permit := c.mustAcquire(acquirePermit(2), redlock.Wait(sec))
 		c.assertEqual("searches", c.broadcastCount(protocol.OpSlots), 2)
 		c.unlockAndAssertClean(permit)
@@ -107,8 +113,8 @@ func TestConcurrentCallsAllSucceedWithEnoughPermits(t *testing.T) {
 }
 
 // The listings show free slots, but a new competitor has always just taken the one that the call picks.
-// The first search makes four rounds. Up to permits-1 retries follow, unless waiters need the slots (Reply.HasSpareSlots is
-// false) or half of MinHold has passed.
+// After its guess, the first search makes four rounds. Up to permits-1 retries follow, unless waiters need the slots
+// (Reply.HasSpareSlots is false) or half of MinHold has passed.
 func TestTryAcquireRetriesLostRacesUpToALimit(t *testing.T) {
 	const permits = 10
 	type row struct {
@@ -132,7 +138,7 @@ func TestTryAcquireRetriesLostRacesUpToALimit(t *testing.T) {
 		c := direct.withWrappedLinks(func(_ int, n *link) fakenode.Sender {
 			tellOfWaiters := func(_ protocol.Request, reply *protocol.Reply) { reply.HasSpareSlots = !r.othersWait }
 			listing := replyEditor{Sender: n, edit: tellOfWaiters}
-			return contestedAtFirst{alwaysContested{Sender: listing, competitors: new(atomic.Int64)}, &rounds, int64(r.competitors)}
+			return guessRefuser{contestedAtFirst{alwaysContested{Sender: listing, competitors: new(atomic.Int64)}, &rounds, int64(r.competitors)}}
 		})
 		err := c.acquireErr(tryAcquirePermit(permits), r.opts...)
 		c.assertTrue(errors.Is(err, r.err), "the error is %v, not %v", err, r.err)
@@ -205,7 +211,7 @@ func TestTryAcquireRepeatsASplitListingAfterALostRound(t *testing.T) {
 					}
 				}
 			}
-			return replyEditor{Sender: n, edit: edit}
+			return guessRefuser{replyEditor{Sender: n, edit: edit}}
 		})
 		err := c.acquireErr(tryAcquirePermit(2))
 		c.assertTrue(errors.Is(err, r.err), "the error is %v, not %v", err, r.err)
@@ -217,7 +223,7 @@ func TestTryAcquireRepeatsASplitListingAfterALostRound(t *testing.T) {
 // each node lists different slots, as happens after many races.
 func (c *client) withEndlessListing() *client {
 	return c.withWrappedLinks(func(i int, n *link) fakenode.Sender {
-		return replyEditor{Sender: n, edit: func(req protocol.Request, reply *protocol.Reply) {
+		return replyEditor{Sender: guessRefuser{n}, edit: func(req protocol.Request, reply *protocol.Reply) {
 			reply.Free = nil
 			for slot := req.FirstSlot; slot < req.Slots && len(reply.Free) < protocol.MaxFreeSlotsListed; slot++ {
 				if slot%3 == i {
@@ -246,7 +252,7 @@ func TestListingOfManyPagesEndsWithItsCall(t *testing.T) {
 }
 
 // Every listed slot turns out to be reserved. A search in a large semaphore gets extra rounds only if the call cannot
-// fall back on the wait queue.
+// fall back on the wait queue. A Fair call tries only one listed slot. The guess is one further round.
 func TestSearchForAPermitEndsAfterAFewLostRounds(t *testing.T) {
 	type row struct {
 		acquire acquireFunc
@@ -254,9 +260,10 @@ func TestSearchForAPermitEndsAfterAFewLostRounds(t *testing.T) {
 	}
 	const large = 2 * protocol.MaxFreeSlotsListed
 	forEachCase(t, modelNodes(3), map[string]row{
-		"TryAcquire, small semaphore": {tryAcquirePermit(10), 4},
-		"TryAcquire, large semaphore": {tryAcquirePermit(large), 6},
-		"a call that waits":           {acquirePermit(large).with(redlock.Wait(1)), 4},
+		"TryAcquire, small semaphore": {tryAcquirePermit(10), 1 + 4},
+		"TryAcquire, large semaphore": {tryAcquirePermit(large), 1 + 6},
+		"a call that waits":           {acquirePermit(large).with(redlock.Wait(1)), 1 + 4},
+		"a Fair call":                 {acquirePermit(large).with(redlock.Wait(1), redlock.Fair()), 1 + 1},
 	}, func(direct *client, r row) {
 		c := direct.withEditedReplies(func(req protocol.Request, reply *protocol.Reply) {
 			if req.Op == protocol.OpAcquire {
@@ -278,31 +285,11 @@ func TestSearchForAPermitEndsWithTheWait(t *testing.T) {
 			}
 		}
 		c := direct.withWrappedLinks(func(_ int, n *link) fakenode.Sender {
-			return replyEditor{Sender: n, edit: refuse}
+			return guessRefuser{replyEditor{Sender: n, edit: refuse}}
 		}, retryEvery(10*ms))
 		c.assertErrorIs(c.acquireErr(acquirePermit(100), redlock.Wait(48*ms)), redlock.ErrHeld)
 		c.assertElapsed(50 * ms)
 		c.assertEqual("listings", c.sendTimes(c.sentRequests(protocol.OpSlots, node0)), "[0s 8ms 16ms 24ms 42ms]")
-	})
-}
-
-// The Locker first tries the slot that it released last, without a listing. That round counts toward the limit of four.
-func TestFailedCachedSlotCountsAsOneSearchRound(t *testing.T) {
-	modelNodes(3).run(t, func(direct *client) {
-		family, _ := keyspace.Space{}.SemaphoreFamily("x")
-		c := direct.withEditedReplies(func(req protocol.Request, reply *protocol.Reply) {
-			if req.Op == protocol.OpSlots {
-				reply.Free = []int{0}
-				reply.HasSpareSlots = true
-			}
-		})
-		c.unlock(c.mustAcquire(tryAcquirePermit(1)))
-		time.Sleep(20 * ms)
-		for _, s := range c.servers {
-			s.put(keyspace.Slot(family, 0), foreignValue, sec)
-		}
-		c.assertErrorIs(c.acquireErr(tryAcquirePermit(1)), redlock.ErrHeld)
-		c.assertEqual("rounds and listings", []int{c.broadcastCount(protocol.OpAcquire) - 1, c.broadcastCount(protocol.OpSlots) - 1}, "[4 3]")
 	})
 }
 

@@ -85,11 +85,18 @@ func TestLargeSemaphore(t *testing.T) {
 	})
 }
 
-// A burst of calls enters the wait queues directly. Calls whose Wait ends there must still get the free permits.
+// A burst of calls with wrong guesses enters the wait queues. Calls whose Wait ends there must still get the free permits.
 func TestBurstWithShortWaitGetsFreePermits(t *testing.T) {
-	embeddedNodes(1, withoutObserver).run(t, func(c *client) {
+	heldSlots := map[string]int{"all slots are free": 0}
+	forEachCase(t, embeddedNodes(1, withoutObserver), heldSlots, func(c *client, held int) {
+		c.keep(c.mustAcquire(acquirePermit(1000)))
+		family, lastGuess, _ := keyspace.ParseSlot(c.sentRequests(protocol.OpAcquire)[0].Key)
+		for i := range held {
+			c.servers[0].put(keyspace.Slot(family, (lastGuess+1+i)%1000), foreignValue, time.Hour)
+		}
+		time.Sleep(sec)
 		c.setServerLatency(3 * ms)
-		c.unlock(c.mustAcquire(fairLock)) // Now it has its subscription.
+		c.subscribeByWaiting()
 		var calls sync.WaitGroup
 		var refused atomic.Int64
 		for range 200 {
@@ -151,7 +158,10 @@ func TestMultiLockOfOnePermitTakesAReleasedSlotWithoutAListing(t *testing.T) {
 			c.assertNoError(set.Unlock(background))
 			time.Sleep(20 * ms)
 		}
-		c.assertEqual("listings", c.broadcastCount(protocol.OpSlots), 1)
+		c.assertEqual("listings", c.broadcastCount(protocol.OpSlots), 0)
+		rounds := c.sentRequests(protocol.OpAcquire, node0)
+		c.assertEqual("rounds", len(rounds), 2)
+		c.assertEqual("the second slot", rounds[1].Key, rounds[0].Key)
 	})
 }
 

@@ -176,17 +176,21 @@ func TestCostModel(t *testing.T) {
 	}
 }
 
-// A Fair call queues without a first attempt. If it is handed the lock just before its Wait ends, the round that
-// replaces the value must not count as that attempt, which may wait for an unresponsive node beyond the Wait.
+// A call behind another of its Locker queues without a first attempt. If it is handed the lock just before its Wait ends,
+// the round that replaces the value must not count as that attempt, which may wait for an unresponsive node beyond the Wait.
 func TestWaitLimitsTheRoundAfterAHandoff(t *testing.T) {
 	embeddedNodes(3, redlock.WithMaxTTL(time.Hour)).run(t, func(c *client) {
 		// The holder has waited for the lock itself, so it listens for waiters and hands the lock off.
 		first := c.mustAcquire(blockingLock)
 		held := c.newClient().enqueueWaiter(blockingLock).mustAcquireAfterUnlock(first)
 		c.setLinks(latency(10*ms, 10*ms))
+		earlier := c.enqueueWaiter(blockingLock)
+		roundsBefore := c.broadcastCount(protocol.OpAcquire)
 		c.resetStopwatch()
 		waiter := c.startAcquire(blockingLock, redlock.Fair(), redlock.Lease(time.Hour), redlock.Wait(sec))
+		time.AfterFunc(100*ms, earlier.cancel)
 		c.sleepUntil(950 * ms)
+		c.assertEqual("rounds", c.broadcastCount(protocol.OpAcquire), roundsBefore)
 
 		// The votes on the replacement are split: one node grants, one refuses, and one does not answer.
 		c.setLinks(dropRequests, node2)

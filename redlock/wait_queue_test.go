@@ -228,9 +228,10 @@ func TestMessagesAboutSlots(t *testing.T) {
 		for slot := range 3 {
 			c.deleteKey(keyspace.Slot(family, slot))
 		}
+		guesses := c.broadcastCount(protocol.OpAcquire)
 		r.publish(c, polls[len(polls)-1].QueueEntries[0].Value())
 		time.Sleep(100 * ms)
-		c.assertEqual("it has made a round", c.broadcastCount(protocol.OpAcquire) > 0, r.startsRound)
+		c.assertEqual("it has made a round", c.broadcastCount(protocol.OpAcquire) > guesses, r.startsRound)
 		lock := pending.waitForLock()
 		go holders.ReleaseOnClose(holder.Locker)
 		c.assertNoError(holder.Close())
@@ -270,7 +271,7 @@ func TestWaiterAtBackOfQueueReportsTheReason(t *testing.T) {
 		"held":                    {fairLock, 200 * ms, redlock.ErrHeld},
 		"in a quarantine":         {blockingLock, 7 * sec, redlock.ErrNoQuorum},
 	}, func(c *client, r row) {
-		c.assertNoError(c.lockAndUnlock(redlock.Fair())("listens"))
+		c.subscribeByWaiting()
 		c.newClient().mustTryLockAndSleep()
 		waitForCallers := c.startCallers(200, func(string) error {
 			return expectError(r.want, c.acquireErr(r.acquire, redlock.Wait(r.wait-c.elapsed())))
