@@ -87,7 +87,7 @@ func TestLargeSemaphore(t *testing.T) {
 
 // A burst of calls with wrong guesses enters the wait queues. Calls whose Wait ends there must still get the free permits.
 func TestBurstWithShortWaitGetsFreePermits(t *testing.T) {
-	heldSlots := map[string]int{"all slots are free": 0}
+	heldSlots := map[string]int{"all slots are free": 0, "the guessed half is held": 500}
 	forEachCase(t, embeddedNodes(1, withoutObserver), heldSlots, func(c *client, held int) {
 		c.keep(c.mustAcquire(acquirePermit(1000)))
 		family, lastGuess, _ := keyspace.ParseSlot(c.sentRequests(protocol.OpAcquire)[0].Key)
