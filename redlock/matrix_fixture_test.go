@@ -149,6 +149,7 @@ func (c pairCase) withFixture(t *testing.T, f func(fx *pairFixture)) []string {
 		for _, locker := range fx.lockers {
 			_ = locker.Close()
 		}
+		synctest.Wait() // A call that Close has interrupted may not have emitted its last event yet.
 		e := fx.events
 		fx.failIf(e[redlock.AcquireStarted] != e[redlock.AcquireEnded] || e[redlock.WaitStarted] != e[redlock.WaitEnded],
 			"events: a call has no end")
