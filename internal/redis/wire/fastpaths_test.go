@@ -146,6 +146,9 @@ func (f scriptFixture) describeResult(result *redis.Cmd) string {
 			if _, beginsWithPTTL := element[0].(int64); beginsWithPTTL {
 				list[i] = element[1:]
 			}
+			if listing, isList := element[len(element)-1].([]any); isList {
+				element[len(element)-1] = listing[1:] // The listing of a semaphore begins with a PTTL too.
+			}
 		}
 	}
 	return fmt.Sprint(append(list, receipts...))
