@@ -252,7 +252,7 @@ func TestListingOfManyPagesEndsWithItsCall(t *testing.T) {
 }
 
 // Every listed slot turns out to be reserved. A search in a large semaphore gets extra rounds only if the call cannot
-// fall back on the wait queue. A Fair call tries only one listed slot. The guess is one further round.
+// fall back on the wait queue. The guess is one further round.
 func TestSearchForAPermitEndsAfterAFewLostRounds(t *testing.T) {
 	type row struct {
 		acquire acquireFunc
@@ -260,10 +260,10 @@ func TestSearchForAPermitEndsAfterAFewLostRounds(t *testing.T) {
 	}
 	const large = 2 * protocol.MaxFreeSlotsListed
 	forEachCase(t, modelNodes(3), map[string]row{
-		"TryAcquire, small semaphore": {tryAcquirePermit(10), 1 + 4},
-		"TryAcquire, large semaphore": {tryAcquirePermit(large), 1 + 6},
-		"a call that waits":           {acquirePermit(large).with(redlock.Wait(1)), 1 + 4},
-		"a Fair call":                 {acquirePermit(large).with(redlock.Wait(1), redlock.Fair()), 1 + 1},
+		"TryAcquire, small semaphore":       {tryAcquirePermit(10), 1 + 4},
+		"TryAcquire, large semaphore":       {tryAcquirePermit(large), 1 + 6},
+		"a call that waits":                 {acquirePermit(large).with(redlock.Wait(1)), 1 + 4},
+		"a Fair call without time to queue": {acquirePermit(large).with(redlock.Wait(1), redlock.Fair()), 1 + 4},
 	}, func(direct *client, r row) {
 		c := direct.withEditedReplies(func(req protocol.Request, reply *protocol.Reply) {
 			if req.Op == protocol.OpAcquire {

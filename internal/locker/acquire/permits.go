@@ -23,8 +23,6 @@ const baseTriesPerPermitSearch = 4
 // time. Further calls that may wait only guess a slot, and then join the queue, where one periodic request serves them all.
 const maxConcurrentPermitSearches = 8
 
-var errOwnCallsCompete = errs.Because(errs.ErrHeld, "other calls are acquiring the available permits")
-
 // attemptPermit makes one attempt to take one permit of a semaphore.
 func (c *call) attemptPermit() error {
 	if c.options.IsTry() && c.firstAttemptDone {
@@ -39,7 +37,7 @@ func (c *call) attemptPermit() error {
 		isRetry := c.firstAttemptDone
 		return c.searchPermit(c.options.IsTry() || isRetry)
 	}
-	err := c.roundForSlot(0, c.slotAssignedByQueue)
+	err := c.roundForSlots(0, c.slotAssignedByQueue)
 	if lostToAnotherClient(err) && !c.firstAttemptDone && c.waitIsOver() {
 		// Another client took the slot, and there is no time left to queue again. Other slots may be free, so search.
 		c.hasTurnInQueue = false
@@ -48,10 +46,13 @@ func (c *call) attemptPermit() error {
 	return err
 }
 
-// roundForSlot asks the nodes to lock one semaphore slot. The lock is stored in c.targets[targetIndex].
-func (c *call) roundForSlot(targetIndex, slot int) error {
-	c.targets[targetIndex].key = c.semaphore.slotKey(slot)
-	err := c.roundWithCatchUp(c.targets[targetIndex : targetIndex+1])
+// roundForSlots asks the nodes to lock all the slots or none. The locks are stored in c.targets, from firstTarget on.
+func (c *call) roundForSlots(firstTarget int, slots ...int) error {
+	targets := c.targets[firstTarget : firstTarget+len(slots)]
+	for i, slot := range slots {
+		targets[i].key = c.semaphore.slotKey(slot)
+	}
+	err := c.roundWithCatchUp(targets)
 	refusal := claim.AsRefusal(err)
 	c.lostSlotRound = cmp.Or(refusal, c.lostSlotRound)
 	if refusal != nil && !c.options.IsTry() {
@@ -65,16 +66,20 @@ func (c *call) roundForSlot(targetIndex, slot int) error {
 // searchPermit finds a free semaphore slot and locks it. Unless mayOvertake is set, it does not take a slot
 // that a queued waiter needs.
 func (c *call) searchPermit(mayOvertake bool) error {
-	done, lastRefusal := c.guessSlots(func(guessed []int) error { return c.roundForSlot(0, guessed[0]) })
+	done, lastRefusal := c.guessSlots()
 	if done {
 		return lastRefusal
 	}
 	slots := c.semaphore.slots
-	otherSearches, endSearch := c.FreeSlots.BeginSearch(slots)
-	defer endSearch()
-	if !mayOvertake && otherSearches >= maxConcurrentPermitSearches && c.hasTimeToQueue() {
-		return cmp.Or[error](lastRefusal, &claim.Refusal{Err: errOwnCallsCompete, FreeIn: settings.Forever})
+	mayQueue := !mayOvertake && !c.retainsSubscriptions && c.hasTimeToQueue()
+	if mayQueue && c.FreeSlots.Searchers(slots) >= maxConcurrentPermitSearches {
+		c.lostSlotRound = nil // Its listing will be out of date.
+		if done, err := c.waitInQueues(c.attemptPermit); done {
+			return err
+		}
 	}
+	endSearch := c.FreeSlots.BeginSearch(slots)
+	defer endSearch()
 
 	tries := baseTriesPerPermitSearch
 	switch {
@@ -116,7 +121,7 @@ func (c *call) listAndTakeSlot(overtakes bool) (tryAnother bool, err error) {
 	}
 	slot, ok := c.FreeSlots.Pick(c.semaphore.slots, listing.freeSlots)
 	if !ok {
-		return true, claim.Refuse(listing.tally, errOwnCallsCompete)
+		return true, claim.Refuse(listing.tally, errs.Because(errs.ErrHeld, "other calls are acquiring the available permits"))
 	}
 	err = c.roundForFreeSlot(slot, !listing.waitersNeedAllFreeSlots)
 	return lostToAnotherClient(err), err
@@ -125,7 +130,7 @@ func (c *call) listAndTakeSlot(overtakes bool) (tryAnother bool, err error) {
 // roundForFreeSlot tries to lock a slot that c.FreeSlots has suggested. spare is true if no waiter needs the slot.
 func (c *call) roundForFreeSlot(slot int, spare bool) error {
 	c.hasTurnInQueue = spare && !c.isFirstFairAttempt()
-	err := c.roundForSlot(0, slot)
+	err := c.roundForSlots(0, slot)
 	c.hasTurnInQueue = false
 	c.FreeSlots.EndRequest(c.semaphore.slots, slot)
 	return err
@@ -168,7 +173,7 @@ func (c *call) lostSpareSlotsToRival(err error) bool {
 // attemptPermitSet makes one attempt to take several permits of a semaphore. It takes all of them or none.
 func (c *call) attemptPermitSet() error {
 	if !c.firstAttemptDone && !c.hasTurnInQueue {
-		if done, err := c.guessSlots(c.roundForSlots); done {
+		if done, err := c.guessSlots(); done {
 			return err
 		}
 	}
@@ -198,15 +203,7 @@ func (c *call) attemptPermitSet() error {
 	if !broadcast.IsMajority(listing.tally.Replies, hasAllSlotsFree) {
 		return c.takeSlotsOneByOne(slots)
 	}
-	return c.roundForSlots(slots)
-}
-
-// roundForSlots asks the nodes to lock one slot for each target, with a single request.
-func (c *call) roundForSlots(slots []int) error {
-	for i, slot := range slots {
-		c.targets[i].key = c.semaphore.slotKey(slot)
-	}
-	return c.roundWithCatchUp(c.targets)
+	return c.roundForSlots(0, slots...)
 }
 
 // takeSlotsOneByOne locks each slot with a request of its own. It is needed if every slot is free on a majority
@@ -218,7 +215,7 @@ func (c *call) takeSlotsOneByOne(slots []int) error {
 	for i, slot := range slots {
 		err := errs.ErrWaitOver
 		if !c.attemptIsOverdue() {
-			err = c.roundForSlot(i, slot)
+			err = c.roundForSlots(i, slot)
 		}
 		if err != nil {
 			return c.releaseAfterFailure(c.handles()[:i], err)

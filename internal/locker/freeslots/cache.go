@@ -59,14 +59,20 @@ func (c *Cache) hintsLocked(family string) *hints {
 	return h
 }
 
-// BeginSearch counts the caller as searching for a free slot, until the caller calls endSearch. It also returns the number
-// of other calls that are searching.
-func (c *Cache) BeginSearch(s Semaphore) (others int, endSearch func()) {
+// Searchers returns the number of calls that are searching for a free slot; see BeginSearch.
+func (c *Cache) Searchers(s Semaphore) int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.hintsLocked(s.Family).callsSearchingForSlot
+}
+
+// BeginSearch counts the caller as searching for a free slot, until the caller calls endSearch.
+func (c *Cache) BeginSearch(s Semaphore) (endSearch func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	h := c.hintsLocked(s.Family)
 	h.callsSearchingForSlot++
-	return h.callsSearchingForSlot - 1, func() {
+	return func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		h.callsSearchingForSlot--

@@ -148,13 +148,11 @@ func TestLockersPickDifferentSlots(t *testing.T) {
 
 func TestSearchersAreCountedForEachSemaphore(t *testing.T) {
 	c := new(Cache)
-	_, endSearch := c.BeginSearch(small)
+	endSearch := c.BeginSearch(small)
 	c.BeginSearch(small)
 	c.BeginSearch(small)
 	endSearch()
-	inSmall, _ := c.BeginSearch(small)
-	inLarge, _ := c.BeginSearch(large)
-	if got := []int{inSmall, inLarge}; !slices.Equal(got, []int{2, 0}) {
+	if got := []int{c.Searchers(small), c.Searchers(large)}; !slices.Equal(got, []int{2, 0}) {
 		t.Errorf("the searchers are %v, want 2 and 0", got)
 	}
 }

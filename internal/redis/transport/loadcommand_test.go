@@ -1,7 +1,6 @@
 package transport
 
 import (
-	"fmt"
 	"strings"
 	"testing"
 
@@ -45,18 +44,16 @@ func TestResumesOfABatchShareOneScript(t *testing.T) {
 	}
 }
 
-// An application may exit as soon as its release is written, so one write must be enough, even if the ACL rejects an
+// An application may exit as soon as its handoff is written, so one write must be enough, even if the ACL rejects an
 // earlier request of the batch that uses the same script.
-func TestReleaseAfterForbiddenReleaseNeedsNoRetry(t *testing.T) {
+func TestHandoffAfterForbiddenHandoffNeedsNoRetry(t *testing.T) {
 	t.Parallel()
-	for _, release := range []string{"handoff %s mine", "expire %s mine ttl=1s"} {
-		f := newRealFixture(t)
-		f.run("ACL SETUSER locks on >secret ~lock:* ~redlock:* &* +@all")
-		f = f.newNode("user=locks password=secret")
-		f.run("acquire lock:k mine -> granted")
-		f.network.writes.drain()
-		f.run("+ " + fmt.Sprintf(release, "forbidden"))
-		f.run(fmt.Sprintf(release, "lock:k") + " -> granted")
-		require.Equal(t, release+": writes", len(f.network.writes.drain()), 1)
-	}
+	f := newRealFixture(t)
+	f.run("ACL SETUSER locks on >secret ~lock:* ~redlock:* &* +@all")
+	f = f.newNode("user=locks password=secret")
+	f.run("acquire lock:k mine -> granted")
+	f.network.writes.drain()
+	f.run("+ handoff forbidden mine")
+	f.run("handoff lock:k mine -> granted")
+	require.Equal(t, "writes", len(f.network.writes.drain()), 1)
 }

@@ -99,7 +99,8 @@ func (p *Pipeline[C]) Encode(entries []Entry[C], encoding Encoding) (commands []
 	for len(entries) > 0 {
 		first := entries[0].Req
 		count := 1
-		for !encoding.unshared && count < len(entries) && wire.CanShareCommand(first, entries[count].Req) {
+		mayShare := !encoding.unshared && !isResumeWithSuccessor(entries)
+		for mayShare && count < len(entries) && wire.CanShareCommand(first, entries[count].Req) && !isResumeWithSuccessor(entries[count:]) {
 			count++
 		}
 		cannotRiskHash := p.mustSendScriptSource(entries[:count]) || includesOrAffects(entries[:count], neverResent)
@@ -116,6 +117,13 @@ func (p *Pipeline[C]) Encode(entries []Entry[C], encoding Encoding) (commands []
 	}
 	p.commandResults = append(p.commandResults[:0], make([]wire.Result, len(p.commands))...)
 	return p.commands, p.commandResults
+}
+
+// isResumeWithSuccessor reports whether the first entry is a Resume, and a later one has the same key. That Resume needs a
+// command of its own: if another key made the command fail, the release of its old value would run before the retry.
+func isResumeWithSuccessor[C any](entries []Entry[C]) bool {
+	hasSameKey := func(later Entry[C]) bool { return later.Req.Key == entries[0].Req.Key }
+	return entries[0].Req.Op == protocol.OpResume && slices.ContainsFunc(entries[1:], hasSameKey)
 }
 
 func (p *Pipeline[C]) encodeCommand(group entryGroup[C], withSource bool) []any {

@@ -1,0 +1,89 @@
+package redlock_test
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/quorumlock/redlock/internal/protocol"
+	"github.com/quorumlock/redlock/quorum"
+	"github.com/quorumlock/redlock/redlock"
+)
+
+// These tests show that a guess, and the attempt that a Fair call makes before it queues, do not harm the call.
+
+// The holder lacks the second node, and the third is silent for the first caller, whose vote is therefore split.
+func TestSplitVoteDoesNotKeepAFairCallOutOfTheQueue(t *testing.T) {
+	embeddedNodes(3).run(t, func(holder *client) {
+		holder.setServerLatency(ms)
+		first := holder.newClient()
+		second := holder.newClient()
+		first.subscribeByWaiting()
+		second.subscribeByWaiting()
+		holder.setLinks(refuseConnections, node1)
+		lock := holder.mustAcquire(tryLock)
+		holder.setLinks(healthy, node1)
+		first.setLinks(dropRequests, node2)
+
+		waitForFirst := first.startCallers(1, first.acquireAndHold(fairLock, 10*ms))
+		time.Sleep(20 * ms)
+		waitForSecond := second.startCallers(1, second.acquireAndHold(fairLock, 10*ms))
+		time.Sleep(10 * ms)
+		_ = lock.Unlock(background)
+		holder.assertTrue(waitForFirst()[0].Before(waitForSecond()[0]), "the second call has overtaken the first")
+	})
+}
+
+// Half of the permits are held on the first and the third node, and the third is silent.
+func TestWrongGuessDoesNotWaitForASilentNode(t *testing.T) {
+	const permits = 8
+	calls := map[string]acquireFunc{"TryAcquire": tryAcquirePermit(permits), "Acquire": acquirePermit(permits)}
+	forEachCase(t, embeddedNodes(3), calls, func(holder *client, acquire acquireFunc) {
+		holder.setLinks(refuseConnections, node1)
+		for range permits / 2 {
+			holder.mustAcquire(tryAcquirePermit(permits), redlock.Lease(time.Hour))
+		}
+		for range 20 { // Each new client guesses another slot.
+			c := holder.newClient()
+			c.setLinks(dropRequests, node2)
+			time.Sleep(20 * ms)
+			c.resetStopwatch()
+			permit := c.mustAcquire(acquire)
+			c.assertElapsedBetween(0, 40*ms)
+			_ = permit.Unlock(background)
+		}
+	})
+}
+
+// The calls have no time to subscribe, so they must keep searching after a wrong guess.
+func TestFairCallsWithAShortWaitGetFreePermits(t *testing.T) {
+	const permits = 40
+	embeddedNodes(3).run(t, func(holder *client) {
+		for range permits / 2 {
+			holder.mustAcquire(tryAcquirePermit(permits))
+		}
+		var results []func() error
+		for _, c := range holder.newDirectClients(15) {
+			results = append(results, startCall(func(context.Context) error {
+				return c.acquireErr(acquirePermit(permits), redlock.Fair(), redlock.Wait(ms))
+			}))
+			time.Sleep(137 * time.Microsecond)
+		}
+		for _, result := range results {
+			holder.assertNoError(result())
+		}
+	})
+}
+
+// Later calls may overtake a Fair call until it is in the queue, so it tries only its guess and one listed slot.
+func TestFairCallQueuesAfterTwoLostRounds(t *testing.T) {
+	modelNodes(3).run(t, func(direct *client) {
+		c := direct.withEditedReplies(func(req protocol.Request, reply *protocol.Reply) {
+			if req.Standing == protocol.Yielding {
+				*reply = protocol.Reply{Vote: quorum.Refused, Sent: true}
+			}
+		})
+		c.mustAcquire(acquirePermit(10), redlock.Fair())
+		c.assertEqual("rounds, including the successful one", c.broadcastCount(protocol.OpAcquire), 3)
+	})
+}
