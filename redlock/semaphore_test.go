@@ -85,7 +85,7 @@ func TestLargeSemaphore(t *testing.T) {
 	})
 }
 
-// A burst of calls with wrong guesses enters the wait queues. Calls whose Wait ends there must still get the free permits.
+// Calls with a short Wait must get the free permits, even if many of them guess wrong at the same time.
 func TestBurstWithShortWaitGetsFreePermits(t *testing.T) {
 	heldSlots := map[string]int{"all slots are free": 0, "the guessed half is held": 500}
 	forEachCase(t, embeddedNodes(1, withoutObserver), heldSlots, func(c *client, held int) {

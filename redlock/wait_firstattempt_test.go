@@ -84,6 +84,12 @@ func TestFairCallQueuesAfterTwoLostRounds(t *testing.T) {
 			}
 		})
 		c.mustAcquire(acquirePermit(10), redlock.Fair())
-		c.assertEqual("rounds, including the successful one", c.broadcastCount(protocol.OpAcquire), 3)
+		yieldingRounds := 0
+		for _, req := range c.sentRequests(protocol.OpAcquire, node0) {
+			if req.Standing == protocol.Yielding {
+				yieldingRounds++
+			}
+		}
+		c.assertEqual("rounds before the call queues", yieldingRounds, 2)
 	})
 }

@@ -19,8 +19,8 @@ import (
 // a large semaphore, a call that may overtake queued waiters gets extra tries.
 const baseTriesPerPermitSearch = 4
 
-// maxConcurrentPermitSearches limits how many calls of one Locker ask the nodes for a semaphore's free slots at the same
-// time. Further calls that may wait only guess a slot, and then join the queue, where one periodic request serves them all.
+// maxConcurrentPermitSearches limits how many calls of one Locker search for a permit at the same time although they could
+// queue. After a wrong guess, further calls join the queue, where one periodic request serves them all.
 const maxConcurrentPermitSearches = 8
 
 // attemptPermit makes one attempt to take one permit of a semaphore.
@@ -71,15 +71,15 @@ func (c *call) searchPermit(mayOvertake bool) error {
 		return lastRefusal
 	}
 	slots := c.semaphore.slots
-	mayQueue := !mayOvertake && !c.retainsSubscriptions && c.hasTimeToQueue()
-	if mayQueue && c.FreeSlots.Searchers(slots) >= maxConcurrentPermitSearches {
+	mayQueue := !mayOvertake && !c.retainsSubscriptions && c.timeLeft() >= c.settings().NodeTimeout
+	if mayQueue && c.FreeSlots.BeginSearch(slots, maxConcurrentPermitSearches) {
+		defer c.FreeSlots.EndSearch(slots)
+	} else if mayQueue {
 		c.lostSlotRound = nil // Its listing will be out of date.
 		if done, err := c.waitInQueues(c.attemptPermit); done {
 			return err
 		}
 	}
-	endSearch := c.FreeSlots.BeginSearch(slots)
-	defer endSearch()
 
 	tries := baseTriesPerPermitSearch
 	switch {

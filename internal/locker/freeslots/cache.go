@@ -59,24 +59,24 @@ func (c *Cache) hintsLocked(family string) *hints {
 	return h
 }
 
-// Searchers returns the number of calls that are searching for a free slot; see BeginSearch.
-func (c *Cache) Searchers(s Semaphore) int {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.hintsLocked(s.Family).callsSearchingForSlot
-}
-
-// BeginSearch counts the caller as searching for a free slot, until the caller calls endSearch.
-func (c *Cache) BeginSearch(s Semaphore) (endSearch func()) {
+// BeginSearch counts the caller as searching for a free slot until EndSearch, unless limit calls are searching already.
+func (c *Cache) BeginSearch(s Semaphore, limit int) (ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	h := c.hintsLocked(s.Family)
-	h.callsSearchingForSlot++
-	return func() {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		h.callsSearchingForSlot--
+	if h.callsSearchingForSlot >= limit {
+		return false
 	}
+	h.callsSearchingForSlot++
+	return true
+}
+
+// EndSearch ends a search that BeginSearch has counted.
+func (c *Cache) EndSearch(s Semaphore) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	h := c.hintsLocked(s.Family)
+	h.callsSearchingForSlot = max(0, h.callsSearchingForSlot-1) // The Cache may have forgotten the search.
 }
 
 // AddReleased records that this Locker has released a slot.

@@ -146,14 +146,14 @@ func TestLockersPickDifferentSlots(t *testing.T) {
 	}
 }
 
-func TestSearchersAreCountedForEachSemaphore(t *testing.T) {
+func TestSearchesAreLimitedForEachSemaphore(t *testing.T) {
+	const limit = 2
 	c := new(Cache)
-	endSearch := c.BeginSearch(small)
-	c.BeginSearch(small)
-	c.BeginSearch(small)
-	endSearch()
-	if got := []int{c.Searchers(small), c.Searchers(large)}; !slices.Equal(got, []int{2, 0}) {
-		t.Errorf("the searchers are %v, want 2 and 0", got)
+	got := []bool{c.BeginSearch(small, limit), c.BeginSearch(small, limit), c.BeginSearch(small, limit), c.BeginSearch(large, limit)}
+	c.EndSearch(small)
+	got = append(got, c.BeginSearch(small, limit), c.BeginSearch(small, limit))
+	if want := []bool{true, true, false, true, true, false}; !slices.Equal(got, want) {
+		t.Errorf("the results are %v, want %v", got, want)
 	}
 }
 
