@@ -276,8 +276,7 @@ func TestLossIsSignalledInTime(t *testing.T) {
 	if now := time.Now(); context.Cause(lock.Context()) != redlock.ErrLost || lock.Until().After(now) {
 		t.Errorf("%v, and Until is %v ahead", context.Cause(lock.Context()), lock.Until().Sub(now))
 	}
-	var nodeErr *redlock.NodeError
-	if !errors.As(lock.Reason(), &nodeErr) {
+	if _, ok := errors.AsType[*redlock.NodeError](lock.Reason()); !ok {
 		t.Errorf("got the reason %v, want a NodeError", lock.Reason())
 	}
 }

@@ -75,7 +75,7 @@ func TestSuites(t *testing.T) {
 					}
 				}
 			}
-			for _, key := range strings.Fields(c.positive + " " + c.zero) {
+			for key := range strings.FieldsSeq(c.positive + " " + c.zero) {
 				if !seen.has(key) {
 					t.Errorf("no cell has the key %q", key)
 				}

@@ -112,7 +112,7 @@ func runWaiters(subjects []subject, waiters int, d time.Duration) numbers {
 	var holders, violations, failed, inTime atomic.Int64
 	name := uniqueName()
 	start := time.Now()
-	// The timeout stops waiters that are never woken. A rueidislock waiter can lose its place (v1.0.79, lock.go: a
+	// The timeout stops waiters that are never woken. A rueidislock waiter can lose its place (v1.0.80, lock.go: a
 	// goroutine started by try may read the failure count before try has updated it, and then removes the gate).
 	runConcurrently(waiters, d+drainTimeout, func(ctx context.Context, i int) error {
 		time.Sleep(time.Duration(i) * holdTime) // Simultaneous callers would overtake each other by chance.

@@ -312,7 +312,7 @@ func TestProcessesDieWithTheirParent(t *testing.T) {
 	if len(strings.Fields(pids)) != 2 {
 		t.Fatalf("want two process IDs in the child's output, got %q", out)
 	}
-	for _, pid := range strings.Fields(pids) {
+	for pid := range strings.FieldsSeq(pids) {
 		require.Eventually(t, hangTimeout, "the server exits", func() bool {
 			stat, err := os.ReadFile("/proc/" + pid + "/stat")
 			return err != nil || strings.Contains(string(stat), ") Z") // In a container, orphans may stay zombies.

@@ -154,7 +154,7 @@ func (fx *fixture) evalTwice(script string) (any, error) {
 
 // splitArguments splits a command at its spaces. The character ␣ stands for a space within an argument.
 func splitArguments(command string) (args []any) {
-	for _, w := range strings.Fields(command) {
+	for w := range strings.FieldsSeq(command) {
 		args = append(args, strings.ReplaceAll(w, "␣", " "))
 	}
 	return args

@@ -1,19 +1,19 @@
 module github.com/quorumlock/redlock/valkey
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/quorumlock/redlock v0.0.0-20270105215903-bb270c0beaa7
-	github.com/valkey-io/valkey-go v1.0.80
+	github.com/valkey-io/valkey-go v1.0.81
 )
 
 require (
-	github.com/alicebob/miniredis/v2 v2.40.0 // indirect
+	github.com/alicebob/miniredis/v2 v2.41.0 // indirect
 	github.com/cespare/xxhash/v2 v2.3.0 // indirect
 	github.com/dgryski/go-rendezvous v0.0.0-20200823014737-9f7001d12a5f // indirect
 	github.com/redis/go-redis/v9 v9.17.3 // indirect
-	github.com/yuin/gopher-lua v1.1.1 // indirect
-	golang.org/x/sys v0.50.0 // indirect
+	github.com/yuin/gopher-lua v1.1.2 // indirect
+	golang.org/x/sys v0.51.0 // indirect
 )
 
 replace github.com/quorumlock/redlock => ../

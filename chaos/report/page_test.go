@@ -83,7 +83,7 @@ func TestContrast(t *testing.T) {
 			}
 			return sum
 		}
-		for _, pair := range strings.Fields(pairs) {
+		for pair := range strings.FieldsSeq(pairs) {
 			front, back, _ := strings.Cut(pair, "/")
 			a, b := luminance(front), luminance(back)
 			if ratio := (max(a, b) + 0.05) / (min(a, b) + 0.05); ratio < 4.5 {

@@ -57,7 +57,7 @@ func TestCISeedsIncludeLargePlans(t *testing.T) {
 func TestSeedsCombineEachFeatureWithEachFault(t *testing.T) {
 	for _, tier := range []string{"sim", "stack"} {
 		missing := check.PossiblePairs(tier, Kinds(tier), RoutineKinds())
-		for seed := uint64(0); seed < 2000; seed++ {
+		for seed := range uint64(2000) {
 			p := SwarmPlan(tier, seed)
 			missing = slices.DeleteFunc(missing, func(pair check.Pair) bool { return planIncludes(p, pair.Feature) && planIncludes(p, pair.Other) })
 		}

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
-	"gopkg.in/yaml.v3"
+	"go.yaml.in/yaml/v4"
 
 	"github.com/quorumlock/redlock/chaos/docker"
 	"github.com/quorumlock/redlock/internal/test/require"

@@ -15,11 +15,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ory/dockertest/v3"
-	dc "github.com/ory/dockertest/v3/docker"
+	"github.com/ory/dockertest/v4"
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/logging"
-	"gopkg.in/yaml.v3"
+	"go.yaml.in/yaml/v4"
 
 	"github.com/quorumlock/redlock/chaos/docker"
 	"github.com/quorumlock/redlock/internal/protocol"
@@ -170,9 +169,9 @@ func mustStartMasters(t *testing.T) (urls []string, kill func(i int) error) {
 	t.Helper()
 	docker.RequireDocker(t)
 	image, imageErr := docker.EnsureImage(t.Context())
-	pool, poolErr := dockertest.NewPool("")
+	pool := dockertest.NewPoolT(t, "")
 	host, err := os.Hostname()
-	require.NoError(t, errors.Join(imageErr, poolErr, err))
+	require.NoError(t, errors.Join(imageErr, err))
 	name, tag, _ := strings.Cut(image, ":")
 	// With these labels, the next run of chaos/docker removes the containers that a killed test left behind.
 	labels := map[string]string{
@@ -180,15 +179,12 @@ func mustStartMasters(t *testing.T) (urls []string, kill func(i int) error) {
 	}
 	var ids []string
 	for _, master := range mustReadServices(t) {
-		r, err := pool.RunWithOptions(&dockertest.RunOptions{Repository: name, Tag: tag, Cmd: master.Command, Labels: labels})
-		require.NoError(t, err)
-		t.Cleanup(func() { require.NoError(t, pool.Purge(r)) })
-		ids = append(ids, r.Container.ID)
+		r := pool.RunT(t, name,
+			dockertest.WithTag(tag), dockertest.WithCmd(master.Command), dockertest.WithLabels(labels), dockertest.WithoutReuse())
+		ids = append(ids, r.ID())
 		urls = append(urls, "redis://"+r.GetHostPort("6379/tcp"))
 	}
-	return urls, func(i int) error {
-		return pool.Client.KillContainer(dc.KillContainerOptions{ID: ids[i], Signal: dc.SIGKILL})
-	}
+	return urls, func(i int) error { return exec.CommandContext(t.Context(), "docker", "kill", ids[i]).Run() }
 }
 
 // A master is killed after it grants a lock but before its reply arrives. The lock is still acquired and exclusive, and

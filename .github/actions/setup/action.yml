@@ -9,7 +9,7 @@ runs:
     - id: go
       uses: actions/setup-go@v6
       with:
-        go-version: '1.26' # Reading go.mod would install its exact version, without later security fixes.
+        go-version: '1.27' # Reading go.mod would install its exact version, without later security fixes.
         check-latest: true # The runner's own copy may be an older patch release.
         cache: false # All jobs would share one key, and only the first job to finish would save its cache.
     - if: inputs.cache != ''

@@ -137,7 +137,7 @@ func TestLeastPrivilege(t *testing.T) {
 func TestEveryPermissionIsNeeded(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	t.Parallel()
-	for _, rule := range strings.Fields(leastPrivilege) {
+	for rule := range strings.FieldsSeq(leastPrivilege) {
 		t.Run(rule, func(t *testing.T) {
 			nodeCount := 1
 			// A catch-up needs other nodes, and one case checks an error that names several nodes.

@@ -16,7 +16,7 @@ import (
 // never calls that function with equal arguments. The internal package has no tests of its own. It has an untyped
 // constant, with which a mutation would not compile.
 var sampleModule = fstest.MapFS{
-	"go.mod": {Data: []byte("module sample\n\ngo 1.26\n")},
+	"go.mod": {Data: []byte("module sample\n\ngo 1.27\n")},
 	"internal/order/order.go": {Data: []byte(`package order
 
 func Below[T ~int | ~uint](a, b T) bool { return a < b }

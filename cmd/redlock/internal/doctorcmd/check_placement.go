@@ -88,6 +88,6 @@ func commandsToMove(hashSlot int, source, target servercheck.ClusterMember) []st
 // redisCLIFor returns the start of a command line that talks to a member of a cluster.
 func redisCLIFor(member servercheck.ClusterMember) string {
 	// CLUSTER NODES writes an IPv6 address without brackets, so the last colon is the one before the port.
-	colon := strings.LastIndex(member.Addr, ":")
-	return fmt.Sprintf("redis-cli -h %s -p %s", member.Addr[:max(colon, 0)], member.Addr[colon+1:])
+	host, port, _ := strings.CutLast(member.Addr, ":")
+	return fmt.Sprintf("redis-cli -h %s -p %s", host, port)
 }
