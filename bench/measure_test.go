@@ -13,8 +13,6 @@ import (
 
 	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/redlocktest"
-
-	_ "github.com/quorumlock/redlock/internal/test/racecrash" // needed for synctest with -race
 )
 
 // Invalid arguments are rejected, explicit flags override --short, and the recorded command omits --json.

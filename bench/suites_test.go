@@ -16,7 +16,7 @@ import (
 func TestMain(m *testing.M) {
 	progress = io.Discard
 	faultCandidates = faultCandidates[1:2] // Test only redlock.Open, not the other libraries.
-	// The parallel tests mostly wait. By default they would run one at a time under -race, which leaves one processor.
+	// The parallel tests mostly wait, so more of them may run than there are processors.
 	_ = flag.Set("test.parallel", "3")
 	os.Exit(m.Run())
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/quorumlock/redlock/chaos/check"
@@ -37,7 +38,7 @@ func TestAttackPassesWithApplicationOptions(t *testing.T) {
 	slowtest.SkipUnlessEnabledOrRace(t)
 	for name, opts := range applicationOptions {
 		t.Run(name, func(t *testing.T) {
-			inSimulatedTime(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				began := time.Now()
 				cfg := Config{Plan: planWithQuarantine, Floors: check.Tally{Holds: 1}}
 				found, err := Attack(t.Context(), redlocktest.New(t, 1, redlocktest.Piped()), cfg, opts...)
@@ -53,7 +54,7 @@ func TestAttackPassesWithApplicationOptions(t *testing.T) {
 
 // Attack needs a short MaxTTL. It must not shorten the quarantine of a Locker that already uses the same node.
 func TestAttackDoesNotShareMaxTTLWithOtherClientsOfTestNodes(t *testing.T) {
-	inSimulatedTime(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		fleet := redlocktest.New(t, 1, redlocktest.Piped())
 		app := fleet.Locker(t, redlock.WithMaxTTL(time.Hour))
 		found, err := Attack(t.Context(), fleet, Config{Plan: planWithQuarantine, Floors: check.Tally{Holds: 1}})
@@ -120,7 +121,7 @@ func TestLockerCanBeBootstrappedAfterAttack(t *testing.T) {
 	}
 	for name, secondPlan := range secondPlans {
 		t.Run(name, func(t *testing.T) {
-			inSimulatedTime(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				fleet := redlocktest.New(t, 1, redlocktest.Piped())
 				for _, plan := range []string{planWithQuarantine, secondPlan} {
 					found, err := Attack(t.Context(), fleet, Config{Plan: plan, Floors: check.Tally{Holds: 1}})
@@ -136,7 +137,7 @@ func TestLockerCanBeBootstrappedAfterAttack(t *testing.T) {
 // New nodes are normally quarantined for 10 s. On a redlocktest fleet, Attack must spend at most 5 s outside the run
 // itself, whose length is found.Took.
 func TestAttackShortensTheQuarantineOfNewTestNodes(t *testing.T) {
-	inSimulatedTime(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
 		cfg := Config{Plan: strings.Replace(shortNodesPlan, "nodes 1", "nodes 3", 1), Floors: check.Tally{Holds: 1}}
 		found, err := Attack(t.Context(), redlocktest.New(t, 3, redlocktest.Piped()), cfg)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/quorumlock/redlock/chaos/check"
@@ -140,7 +141,7 @@ func TestPlanCannotEraseUserNodes(t *testing.T) {
 // This test runs ExampleAttack in simulated time. In real time it would take ten seconds.
 func TestAttackPassesThisLibrary(t *testing.T) {
 	slowtest.SkipUnlessEnabledOrRace(t)
-	inSimulatedTime(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		fleet := redlocktest.New(t, 5, redlocktest.Tapped(), redlocktest.Piped())
 		found, err := Attack(t.Context(), fleet, Config{TTL: 400 * time.Millisecond, Dir: Dir(t)},
 			redlock.WithKeyPrefix("shop:"), redlock.WithTTL(30*time.Second))

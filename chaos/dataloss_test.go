@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/quorumlock/redlock/chaos/check"
@@ -71,7 +72,7 @@ func TestJudgeRejectsSetNX(t *testing.T) {
 		rejected := 0
 		for seed := *firstSetNXSeed; seed < *firstSetNXSeed+*setNXSeeds; seed++ {
 			t.Run(fmt.Sprintf("retry %v seed %d", retryInterval, seed), func(t *testing.T) {
-				inSimulatedTime(t, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
 					fleet := redlocktest.New(t, 1, redlocktest.Piped())
 					found, err := Judge(t.Context(), fleet, Config{Seed: seed, Dir: t.TempDir()}, setNXLock(fleet, retryInterval))
 					requireTwoHolders(t, found, err)
@@ -89,7 +90,7 @@ func TestJudgeRejectsSetNX(t *testing.T) {
 
 // This lock takes so long to acquire that it is not yet held when the nodes are flushed. The run must not pass.
 func TestJudgeReportsThatTheFlushMissedTheLock(t *testing.T) {
-	inSimulatedTime(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		fleet := redlocktest.New(t, 1, redlocktest.Piped())
 		lock := setNXLock(fleet, time.Second)
 		slowTake := func(ctx context.Context, name string, ttl time.Duration) (*Taken, error) {
@@ -120,7 +121,7 @@ func TestDataLossPlanIsSkippedIfCoverageIsInsufficient(t *testing.T) {
 func TestMissedFlushFailsAttackOnlyWithoutRestartGuard(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	attackSlowNode := func(opts ...redlock.Option) (verdict error) {
-		inSimulatedTime(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			fleet := redlocktest.New(t, 1, redlocktest.Piped())
 			fleet.Node(0).Delay(70 * time.Millisecond)
 			opts = append(opts, redlock.WithNodeTimeout(290*time.Millisecond))
@@ -157,7 +158,7 @@ func TestJudgeReportsThatUserNodesCannotLoseData(t *testing.T) {
 func TestJudgePassesThisLibraryWithDefaultOptions(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	for _, nodes := range []int{1, 2, 3} {
-		inSimulatedTime(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			fleet := redlocktest.New(t, nodes, redlocktest.Piped())
 			locker, err := redlock.New(fleet.Clients())
 			require.NoError(t, err)
@@ -182,7 +183,7 @@ func TestJudgePassesThisLibraryWithDefaultOptions(t *testing.T) {
 func TestAttackRejectsLockerWithoutRestartGuard(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	for _, nodes := range []int{1, 2, 3} {
-		inSimulatedTime(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			attack := func(cfg Config) *Found {
 				fleet := redlocktest.New(t, nodes, redlocktest.Piped())
 				found, err := Attack(t.Context(), fleet, cfg, redlock.WithoutRestartGuard(), redlock.WithTTL(30*time.Second))

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -148,7 +149,7 @@ func TestUnrelatedFailureEndsDirectedPlansWithoutAdvice(t *testing.T) {
 
 // With its default timeouts, go-redis would wait out the partition and then retry successfully.
 func TestOutageFailsRequestsWithLongTimeouts(t *testing.T) {
-	inSimulatedTime(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		fleet := redlocktest.New(t, 1, redlocktest.Piped())
 		options := fleet.Node(0).Options()
 		options.PoolSize = 1000

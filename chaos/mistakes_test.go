@@ -6,6 +6,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -122,7 +123,7 @@ func thisLibrary(t *testing.T, nodes []redis.UniversalClient) Subject {
 
 // judgeOnFiveNodes runs Judge in simulated time. If stopAt is set, the run ends as soon as Found.Err contains it.
 func judgeOnFiveNodes(t *testing.T, cfg Config, open subjectOpener, stopAt string) (found *Found) {
-	inSimulatedTime(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		t.Cleanup(func() { time.Sleep(10 * time.Second) }) // Watchdogs must end before the bubble does.
 		var nodes []redis.UniversalClient
 		fleet := redlocktest.New(t, 5, redlocktest.Piped())

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/quorumlock/redlock/chaos/fault"
@@ -33,7 +34,7 @@ func runWithFailingFaults(ctx context.Context, t *testing.T, notify func(string)
 
 // Only the first failure is announced, and the notice does not wait for the end of the plan.
 func TestInvalidPlanIsAnnouncedWhenItsFirstFaultFails(t *testing.T) {
-	inSimulatedTime(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var notices []string
 		began := time.Now()
 		runWithFailingFaults(t.Context(), t, func(text string) {
@@ -49,7 +50,7 @@ func TestInvalidPlanIsAnnouncedWhenItsFirstFaultFails(t *testing.T) {
 
 // A user is likely to press Ctrl-C after the notice. The plan must not count as valid then.
 func TestPlanStaysInvalidAfterAnInterrupt(t *testing.T) {
-	inSimulatedTime(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		ctx, interrupt := context.WithCancel(t.Context())
 		defer interrupt()
 		found := runWithFailingFaults(ctx, t, func(string) { interrupt() })

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/quorumlock/redlock/chaos/check"
@@ -272,7 +273,7 @@ func TestKeepLimitsSavedPlans(t *testing.T) {
 
 func TestJudgePassesThisLibraryUnderRestarts(t *testing.T) {
 	slowtest.SkipUnlessEnabledOrRace(t)
-	inSimulatedTime(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		const ttl = 400 * time.Millisecond
 		fleet := redlocktest.New(t, 3, redlocktest.Piped())
 		locker, err := redlock.New(fleet.Clients(), redlock.WithTTL(ttl), redlock.WithMinQuarantine(ttl), redlock.WithNodeTimeout(ttl/8))
@@ -300,7 +301,7 @@ func TestJudgePassesThisLibraryUnderRestarts(t *testing.T) {
 // For a lock that grants every call, Judge reports two holders and explains how to replay the plan. If Take returns nil
 // or a lock without an Unlock function, Judge reports that mistake.
 func TestJudgeReportsBrokenLocks(t *testing.T) {
-	inSimulatedTime(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
 		for taken, wants := range map[*Taken][]string{
 			{Unlock: func(context.Context) error { return nil }}: {
@@ -334,7 +335,7 @@ func TestJudgeChecksEachCallOnlyWithRoundTrip(t *testing.T) {
 	}
 	cfg := Config{Plan: "tier nodes\nnodes 1\nclients 1\nnames 1\nttl 100ms\nduration 100ms\n", Floors: check.Tally{Holds: 1}}
 	for roundTrip, want := range map[time.Duration]report.Verdict{0: report.OK, time.Millisecond: report.Violated} {
-		inSimulatedTime(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			fleet := redlocktest.New(t, 1, redlocktest.Piped())
 			found, err := Judge(t.Context(), fleet, cfg, Subject{Take: slow, RoundTrip: roundTrip})
 			require.NoError(t, err)

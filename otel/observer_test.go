@@ -22,8 +22,6 @@ import (
 	redlockotel "github.com/quorumlock/redlock/otel"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
-
-	_ "github.com/quorumlock/redlock/internal/test/racecrash" // prevents synctest crashes under -race
 )
 
 // fixture connects an observer to an OpenTelemetry SDK with in-memory exporters.

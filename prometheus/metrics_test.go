@@ -15,8 +15,6 @@ import (
 	redlockprometheus "github.com/quorumlock/redlock/prometheus"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
-
-	_ "github.com/quorumlock/redlock/internal/test/racecrash" // prevents synctest crashes under -race
 )
 
 // metricsWithSampleEvents returns a collector that has observed a fixed list of node events and events of lock

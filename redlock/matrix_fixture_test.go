@@ -13,7 +13,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/quorumlock/redlock/internal/test/racecrash"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/multilock"
 	"github.com/quorumlock/redlock/node"
@@ -223,7 +222,7 @@ func sampleOf[Case any](cases []Case, offset int) (sample []Case) {
 		offset += *sampleDay
 	case os.Getenv("TABLE") != "" || os.Getenv("REDLOCK_TEST_LONG") != "":
 		return cases
-	case slowtest.Enabled() && !racecrash.On:
+	case slowtest.Enabled() && !slowtest.IsRaceBuild:
 		stride = slowStride
 	}
 	for i := offset % stride; i < len(cases); i += stride {

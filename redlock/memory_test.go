@@ -14,7 +14,6 @@ import (
 	"github.com/quorumlock/redlock/internal/nodeapi"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/test/fakenode"
-	"github.com/quorumlock/redlock/internal/test/racecrash"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
@@ -32,7 +31,7 @@ func (instantNode) SendShared(req *protocol.Request, _ time.Time, handler protoc
 // The limit covers the layers above the transport.
 func TestAllocationsOfALockAndUnlock(t *testing.T) {
 	limit := 28.0
-	if racecrash.On {
+	if slowtest.IsRaceBuild {
 		limit++
 	}
 	only := fakenode.Client(func(options nodeapi.Options) nodeapi.Node {

@@ -71,9 +71,6 @@
 // Node.Client, because connecting by URL would open sockets. The fleet then uses the bubble's fake clock: a Delay of
 // 5 ms results in a round trip of exactly 10 ms, and keys expire as the fake clock advances.
 //
-// When using the race detector, run the tests on a single CPU (go test -race -cpu 1). As of Go 1.26, the race detector
-// may crash when a bubble's timers run on two CPUs (see golang/go#78156).
-//
 // # Limitations
 //
 // An embedded node is a miniredis server. Its keys expire automatically, and INFO reports the same identity fields as

@@ -12,7 +12,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	_ "github.com/quorumlock/redlock/internal/test/racecrash" // This avoids a race detector crash in synctest bubbles.
 	"github.com/quorumlock/redlock/internal/test/scenario"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 )

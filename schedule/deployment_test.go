@@ -17,8 +17,6 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 	"github.com/quorumlock/redlock/schedule"
-
-	_ "github.com/quorumlock/redlock/internal/test/racecrash" // needed for synctest with -race
 )
 
 const (

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/chaos/fault"
-	_ "github.com/quorumlock/redlock/internal/test/racecrash" // It lets bubbles run under -race.
 )
 
 // Twenty one-minute faults are due a second apart, so all but the first have to wait. They must run one at a time and

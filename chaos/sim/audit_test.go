@@ -19,7 +19,6 @@ func exclusiveLeasePlan(tier string) fault.Plan {
 // All nodes are restored to a time before some releases. The library cannot know of those releases, so the leases that
 // reappear do not count as leftovers.
 func TestAuditToleratesReleasesThatAllNodesLost(t *testing.T) {
-	defer limitProcessors()()
 	synctest.Test(t, func(t *testing.T) {
 		p := exclusiveLeasePlan("sim")
 		p.Duration = p.TTL

@@ -59,7 +59,6 @@ func TestAuditOfLeaseThatReappears(t *testing.T) {
 
 // Both tiers must read the values of a backup in the form in which the ledgers know them.
 func TestBackupsRecordTheirLeases(t *testing.T) {
-	defer limitProcessors()()
 	for _, tier := range []string{"sim", "stack"} {
 		synctest.Test(t, func(t *testing.T) {
 			p := exclusiveLeasePlan(tier)

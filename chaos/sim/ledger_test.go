@@ -81,7 +81,6 @@ func TestLedgerViolations(t *testing.T) {
 // Without contention, every lease that a caller receives must be recorded as requested. A ledger that missed the
 // requests of its Locker would attribute every value to a handoff.
 func TestLedgerRecordsRequests(t *testing.T) {
-	defer limitProcessors()()
 	for _, tier := range []string{"sim", "stack"} {
 		synctest.Test(t, func(t *testing.T) {
 			p := exclusiveLeasePlan(tier)

@@ -50,7 +50,6 @@ type Result struct {
 
 // Run runs a plan in a new synctest bubble, using the node implementation for the plan's tier.
 func Run(t *testing.T, p fault.Plan) (r Result) {
-	defer limitProcessors()()
 	synctest.Test(t, func(*testing.T) {
 		w := newWorld(p)
 		r.Header, r.Err = w.run()
@@ -72,10 +71,6 @@ func byEnd(a, b history.Record) int {
 		cmp.Compare(a.Token, b.Token), cmp.Compare(a.Order, b.Order),
 	)
 }
-
-// limitProcessors prepares the Go runtime for a bubble, and returns a function that undoes the change. It does nothing
-// unless the race detector is on (see race.go).
-var limitProcessors = func() (end func()) { return func() {} }
 
 // fleet is the nodes of a world and the connections to them. The type network implements it for the sim tier, and the
 // type stack for the stack tier.

@@ -16,8 +16,6 @@ import (
 	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
-
-	_ "github.com/quorumlock/redlock/internal/test/racecrash" // needed for synctest with -race
 )
 
 // deployment is a set of hosts that run the same recipe in simulated time.

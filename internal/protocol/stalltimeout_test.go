@@ -6,7 +6,6 @@ import (
 	"testing"
 	"testing/synctest"
 
-	_ "github.com/quorumlock/redlock/internal/test/racecrash" // It lets bubbles run under -race.
 	"github.com/quorumlock/redlock/internal/test/require"
 )
 

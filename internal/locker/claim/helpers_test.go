@@ -22,8 +22,6 @@ import (
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/test/fakenode"
 	"github.com/quorumlock/redlock/quorum"
-
-	_ "github.com/quorumlock/redlock/internal/test/racecrash" // This lets synctest run under -race.
 )
 
 // shortTTL equals the default MaxTTL. A lock with longTTL exceeds it, and is therefore copied to nodes that restart.

@@ -17,8 +17,6 @@ import (
 	"github.com/quorumlock/redlock/internal/test/fakenode"
 	"github.com/quorumlock/redlock/internal/test/model"
 	"github.com/quorumlock/redlock/quorum"
-
-	_ "github.com/quorumlock/redlock/internal/test/racecrash" // This lets synctest run under -race.
 )
 
 // A node that catches up after a restart receives a copy of the long locks (those above the MaxTTL) from the other

@@ -6,8 +6,6 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/locker/tokens"
-
-	_ "github.com/quorumlock/redlock/internal/test/racecrash" // This lets synctest run under -race.
 )
 
 func TestProposalFollowsTheClockAndExceedsAllKnownTokens(t *testing.T) {

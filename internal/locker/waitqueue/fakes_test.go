@@ -19,7 +19,6 @@ import (
 	"github.com/quorumlock/redlock/internal/locker/waiting"
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/test/fakenode"
-	_ "github.com/quorumlock/redlock/internal/test/racecrash" // This lets synctest run under -race.
 	"github.com/quorumlock/redlock/quorum"
 )
 

@@ -20,7 +20,7 @@ import (
 	"github.com/quorumlock/redlock/internal/protocol"
 	"github.com/quorumlock/redlock/internal/redis/redisnode"
 	"github.com/quorumlock/redlock/internal/redis/transport"
-	"github.com/quorumlock/redlock/internal/test/racecrash"
+	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/quorum"
 	"github.com/quorumlock/redlock/redlocktest"
@@ -218,7 +218,7 @@ func TestSlowDialerAndOnConnectFinish(t *testing.T) {
 func TestSlowStepsOfAWrappedClientFinish(t *testing.T) {
 	for _, option := range []string{"CredentialsProviderContext", "SubscribeWithContext", "OnConnect", "Dialer"} {
 		// go-redis 9.17 has a data race of its own if a pool sets up two connections with a streaming provider.
-		if option == "SubscribeWithContext" && racecrash.On {
+		if option == "SubscribeWithContext" && slowtest.IsRaceBuild {
 			continue
 		}
 		t.Run(option, func(t *testing.T) {

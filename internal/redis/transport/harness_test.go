@@ -30,7 +30,6 @@ import (
 	"github.com/quorumlock/redlock/internal/test/testnode"
 
 	_ "github.com/quorumlock/redlock/internal/test/nodns"
-	_ "github.com/quorumlock/redlock/internal/test/racecrash" // This import lets synctest bubbles run under -race.
 )
 
 // Most tests in this package consist of lines such as f.run("acquire k mine -> granted"). The text before the arrow is

@@ -1,7 +1,7 @@
 package acceptance_test
 
 // Real-time tests mostly wait, while synctest bubbles are CPU-bound, so each kind has its own concurrency limit. The
-// two kinds run concurrently unless there is only one processor, which is always the case with the race detector.
+// two kinds run concurrently unless there is only one processor.
 
 import (
 	"runtime"
@@ -9,7 +9,6 @@ import (
 	"testing"
 	"testing/synctest"
 
-	_ "github.com/quorumlock/redlock/internal/test/racecrash" // This import lets synctest bubbles run under -race.
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 )
 

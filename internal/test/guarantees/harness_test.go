@@ -13,8 +13,8 @@ import (
 
 	"github.com/redis/go-redis/v9/logging"
 
-	"github.com/quorumlock/redlock/internal/test/racecrash"
 	"github.com/quorumlock/redlock/internal/test/require"
+	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/redlock"
 	"github.com/quorumlock/redlock/redlocktest"
 )
@@ -43,7 +43,7 @@ func TestMain(m *testing.M) {
 
 // simulate runs test on n embedded nodes in simulated time.
 func simulate(t *testing.T, n int, persistence redlocktest.Persistence, test func(*testing.T, *redlocktest.Fleet)) {
-	if racecrash.On && !longTestsEnabled {
+	if slowtest.IsRaceBuild && !longTestsEnabled {
 		t.Skip("the race detector sees the same code in the tests of other packages: set REDLOCK_TEST_LONG=1")
 	}
 	synctest.Test(t, func(t *testing.T) {

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/internal/test/load"
-	_ "github.com/quorumlock/redlock/internal/test/racecrash" // Avoids a synctest crash under -race.
 )
 
 const ms = time.Millisecond

@@ -24,8 +24,6 @@ import (
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/node"
 	"github.com/quorumlock/redlock/redlocktest"
-
-	_ "github.com/quorumlock/redlock/internal/test/racecrash" // Avoids a synctest crash under -race.
 )
 
 // tick is the unit of the pauses between requests. No TTL is a multiple of it, because the embedded node and Redis

@@ -7,8 +7,6 @@ import (
 
 	"github.com/quorumlock/redlock/internal/keyspace"
 	"github.com/quorumlock/redlock/internal/protocol"
-
-	_ "github.com/quorumlock/redlock/internal/test/racecrash" // Avoids a synctest crash under -race.
 )
 
 // randomRequest returns a request for one of two locks or for a semaphore. It uses few distinct keys and values, so

@@ -2,4 +2,4 @@
 
 package slowtest
 
-func init() { isRaceBuild = true }
+func init() { IsRaceBuild = true }

@@ -11,9 +11,8 @@ import (
 	"testing"
 )
 
-// isRaceBuild is true if the race detector is enabled. Package racecrash also knows this, but importing it would
-// limit every test to one processor.
-var isRaceBuild bool
+// IsRaceBuild is true if the race detector is enabled, which makes tests about ten times slower.
+var IsRaceBuild bool
 
 // Enabled reports whether the environment or the flag -run asks for the slow tests. The flag counts because a test
 // that was chosen by name must not print "ok" without having run.
@@ -36,7 +35,7 @@ func SkipUnlessEnabled(t testing.TB) {
 // to run all slow tests with -race, so this function marks those that are worth it.
 func SkipUnlessEnabledOrRace(t testing.TB) {
 	t.Helper()
-	if !isRaceBuild {
+	if !IsRaceBuild {
 		SkipUnlessEnabled(t)
 	}
 }

@@ -16,7 +16,6 @@ import (
 	"github.com/quorumlock/redlock/cmd/redlock/internal/chans"
 	"github.com/quorumlock/redlock/cmd/redlock/internal/proctree"
 	_ "github.com/quorumlock/redlock/internal/test/cleanenv"
-	_ "github.com/quorumlock/redlock/internal/test/racecrash" // It lets bubbles run under -race.
 )
 
 // fixture is a supervisor with a fake job that records the signals it receives.

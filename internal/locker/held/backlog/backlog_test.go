@@ -7,8 +7,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	_ "github.com/quorumlock/redlock/internal/test/racecrash" // This lets synctest run under -race.
 )
 
 // The expected logs consist of "time:event" entries. "1s:a+b" means that a bundle with the renewals a and b is sent
