@@ -177,13 +177,17 @@ func (c *Client) Downgraded(r Request, g *Grant) error {
 	return err
 }
 
-func (c *Client) Permit(r Request, g *Grant) error {
+func (c *Client) Permit(r Request, g *Grant) error { return c.permit(r, g) }
+
+func (c *Client) FairPermit(r Request, g *Grant) error { return c.permit(r, g, redlock.Fair()) }
+
+func (c *Client) permit(r Request, g *Grant, options ...redlock.LockOption) error {
 	semaphore := c.lockers.For(r.Name).Semaphore(r.Name, r.Permits)
 	return c.acquireOne(r, g, func(ctx context.Context) (*redlock.Lock, error) {
 		if r.Wait {
-			return semaphore.Acquire(ctx)
+			return semaphore.Acquire(ctx, options...)
 		}
-		return semaphore.TryAcquire(ctx)
+		return semaphore.TryAcquire(ctx, options...)
 	})
 }
 

@@ -49,6 +49,7 @@ var storedDataChecks = []check{
 var previousReleaseChecks = []check{
 	{title: "shares nodes with this tree", topologies: allTopologies, run: testSharing},
 	{title: "its ACL rules work for both versions", topologies: topologiesWithACL, run: testSharing},
+	{title: "Fair calls of both are served in order", topologies: []topology{threeMasters}, run: testFairOrder},
 	{title: "uses nodes that this tree has bootstrapped", topologies: allTopologies, run: testRollback},
 	{title: "all nodes restart during a MinHold of this tree", topologies: []topology{threeMasters, namespace}, run: testRollingRestartDuringMinHold},
 	{title: "is not blocked by a MinHold of this tree", topologies: []topology{threeMasters}, run: testReleaseIsNotBlockedByMinHold},

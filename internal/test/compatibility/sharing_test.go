@@ -2,6 +2,7 @@ package compatibility_test
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -83,6 +84,34 @@ func testMissedDeadline(t *testing.T, f fixture) {
 	holder.mustUnlock(name)
 	assertTokenIncreases(t, held.Token, waiting.waitForResult().Token)
 	waiter.mustUnlock(name)
+}
+
+// A Fair call of the release queues immediately, whereas one of this tree makes an attempt first. They must still be
+// served in arrival order.
+func testFairOrder(t *testing.T, f fixture) {
+	settings := Settings{URLs: f.urls}
+	holder := f.old.start(t, settings)
+	mustCall[Nothing](holder, "Bootstrap", Nothing{})
+	for _, kind := range []lockKind{{method: "Fair"}, {method: "FairPermit", permits: 1}} {
+		name := kind.method
+		holder.mustLock(kind, name)
+		var waiting []*pendingCall[Grant]
+		for _, v := range []version{thisTree, f.old, thisTree, f.old} {
+			waiting = append(waiting, v.start(t, settings).startLock(kind, name))
+			time.Sleep(3 * timeToQueue) // A new process must also connect and subscribe.
+		}
+		holder.mustUnlock(name)
+		for i, next := range waiting {
+			require.Eventually(t, maxAcquireDelay, name+": a waiter acquires", func() bool {
+				return slices.ContainsFunc(waiting[i:], (*pendingCall[Grant]).hasReturned)
+			})
+			if !next.hasReturned() {
+				t.Fatalf("%s: waiter %d (%s) was overtaken", name, i, next.process.name)
+			}
+			next.waitForResult()
+			next.process.mustUnlock(name)
+		}
+	}
 }
 
 // An application may be rolled back, so the release must work on nodes that this tree has bootstrapped.
