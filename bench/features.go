@@ -61,7 +61,7 @@ func (r *run) measureFeature(f feature, nodes int) {
 		semaphore := locker.Semaphore(sharedSemaphore, manyPermits)
 		for range f.heldPermits {
 			// A lease needs no renewals, which would count as work of the feature.
-			permit := must(semaphore.Acquire(context.Background(), redlock.Lease(time.Minute)))
+			permit := must(semaphore.Acquire(context.Background(), redlock.Lease(time.Minute+4*time.Duration(r.rounds)*r.duration)))
 			defer permit.Unlock(context.Background())
 		}
 		subjects := []subject{lockWith().on(locker), f.cycle.on(locker)}

@@ -44,10 +44,10 @@ func TestLimitsOfPlansAndHistories(t *testing.T) {
 		"`maxttl`, `minquarantine`": withCommas(fault.MaxTTLRatio) + " times",
 		"`duration`, `rest`, `hold`, fault times":  fmt.Sprintf("%.0f days", fault.MaxDuration.Hours()/24),
 		"`nodes` × `clients` × `duration` / `ttl`": load,
-		"Faults per plan":                          withCommas(fault.MaxFaults),
-		"History file":                             fmt.Sprint(history.MaxFileSize>>20, " MiB"),
-		"Records per history":                      withCommas(history.MaxRecords) + ", of which " + withCommas(fault.MaxFaults),
-		"History line":                             fmt.Sprintf("%d MiB, and %d nodes", history.MaxLineSize>>20, fault.MaxNodes),
+		"Faults per plan":     withCommas(fault.MaxFaults),
+		"History file":        fmt.Sprint(history.MaxFileSize>>20, " MiB"),
+		"Records per history": withCommas(history.MaxRecords) + ", of which " + withCommas(fault.MaxFaults),
+		"History line":        fmt.Sprintf("%d MiB, and %d nodes", history.MaxLineSize>>20, fault.MaxNodes),
 	} {
 		assertLimitDocumented(t, "docs/internals/chaos.md", input, limit)
 	}

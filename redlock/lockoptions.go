@@ -93,7 +93,7 @@ func Reentrant() LockOption {
 // waiter has been waiting for 50 ms. Ordering requires pub/sub, and does not apply to calls that are only a few round
 // trips apart.
 //
-// Fair costs nothing while nobody waits. With waiters, it limits the throughput of a semaphore shared by several Lockers
+// Fair costs nothing while the lock is free. With waiters, it limits the throughput of a semaphore shared by several Lockers
 // to roughly one acquisition per round trip. A multi-lock that uses Fair reserves its available locks for much longer
 // while it waits; see package multilock.
 //

@@ -72,8 +72,8 @@ func (s *Semaphore) Acquire(ctx context.Context, opts ...LockOption) (*Lock, err
 //   - [ErrHeld] if all permits are held, or other callers acquired the available permits first.
 //   - [ErrNoQuorum] if too few nodes responded.
 //
-// TryAcquire first requests a permit that is probably free, which takes one round trip. If that permit is held, the
-// reply lists the free ones, and TryAcquire tries those unless they are needed for queued waiters. Ties for the last
+// TryAcquire first requests a permit that is probably free, which takes one round trip. If that permit is held,
+// TryAcquire finds the free ones, and tries those unless they are needed for queued waiters. Ties for the last
 // permit are resolved as in [Locker.TryLock]. In a semaphore with more than 100 permits, it may take up to one second to
 // detect that a permit has expired.
 func (s *Semaphore) TryAcquire(ctx context.Context, opts ...LockOption) (*Lock, error) {

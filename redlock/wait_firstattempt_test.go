@@ -93,3 +93,68 @@ func TestFairCallQueuesAfterTwoLostRounds(t *testing.T) {
 		c.assertEqual("rounds before the call queues", yieldingRounds, 2)
 	})
 }
+
+// The only waiter is partitioned, so its entry stays in the queue. It needs one of the five free permits.
+func TestFairCallWithoutTimeToQueueTakesASparePermit(t *testing.T) {
+	const permits = 5
+	embeddedNodes(3).run(t, func(c *client) {
+		var held []*redlock.Lock
+		for range permits {
+			held = append(held, c.mustAcquire(tryAcquirePermit(permits)))
+		}
+		other := c.newClient()
+		waiter := other.enqueueWaiter(acquirePermit(permits), redlock.Fair())
+		other.setLinks(dropRequests)
+		c.unlock(held...)
+		time.Sleep(20 * ms)
+		c.assertNoError(c.acquireErr(acquirePermit(permits), redlock.Fair(), redlock.Wait(ms)))
+		waiter.cancel()
+		c.assertErrorIs(waiter.waitForResult(), context.Canceled, redlock.ErrHeld)
+	})
+}
+
+// A near node has a leftover key, so the call needs the vote of the distant node.
+func TestFairCallWithAShortWaitCompletesItsFirstAttempt(t *testing.T) {
+	embeddedNodes(3).run(t, func(c *client) {
+		c.setLinks(latency(20*ms, 20*ms), node2)
+		c.subscribeByWaiting()
+		time.Sleep(500 * ms)
+		c.plantForeignLock(time.Hour, node0)
+		c.assertNoError(c.acquireErr(fairLock, redlock.Wait(60*ms)))
+	})
+}
+
+// The permits are held on the first and the third node, so only the silent third node could show a free slot.
+func TestFullSemaphoreWaitsForASilentNodeOnlyOnce(t *testing.T) {
+	const permits = 4
+	embeddedNodes(3).run(t, func(holder *client) {
+		holder.setLinks(refuseConnections, node1)
+		for range permits {
+			holder.mustAcquire(tryAcquirePermit(permits), redlock.Lease(defaultTTL))
+		}
+		time.Sleep(sec) // Fresh keys would look like a tie.
+		c := holder.newClient()
+		c.setLinks(dropRequests, node2)
+		c.resetStopwatch()
+		c.assertErrorIs(c.acquireErr(tryAcquirePermit(permits)), redlock.ErrHeld)
+		c.assertElapsedBetween(0, 300*ms)
+	})
+}
+
+// The waiting reader is partitioned, so its entry stays in the queue after the lock has become a shared one.
+func TestNestedFairReadLockIsNotRefusedForAWaitingReader(t *testing.T) {
+	embeddedNodes(3).run(t, func(c *client) {
+		outer := c.mustAcquire(tryLock)
+		other := c.newClient()
+		waiter := other.enqueueWaiter(acquireNamed("x", (*redlock.Locker).RLock))
+		other.setLinks(dropRequests)
+		c.assertNoError(outer.Downgrade(background))
+		inner, err := c.RLock(outer.Context(), "x", redlock.Fair())
+		c.assertNoError(err)
+		if err == nil {
+			c.unlock(inner)
+		}
+		waiter.cancel()
+		_ = waiter.waitForResult()
+	})
+}

@@ -19,7 +19,7 @@ type Acquire struct {
 	// Standing says whether the request must give way to queued waiters, even if a key is free.
 	Standing Standing
 	// SlotCount is the size of the semaphore if Key is a slot that the client has guessed, and otherwise 0. A node that
-	// refuses a guess lists the free slots in Reply.Listing, so a wrong guess costs no round trip (R15).
+	// refuses a guess usually lists the free slots in Reply.Listing, which saves a separate request (R15).
 	SlotCount int
 }
 

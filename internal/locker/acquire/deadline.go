@@ -86,7 +86,7 @@ func (c *call) attemptTimeout() <-chan time.Time {
 // option Wait has run out, it waits only until a majority has voted. Otherwise a split vote could keep the call
 // waiting for a silent node.
 func (c *call) awaitDecision(bid *claim.Bid) error {
-	if c.isGuessing || c.isFirstFairAttempt() && c.hasTimeToQueue() {
+	if c.isGuessing || c.isFairAndAboutToQueue() {
 		return c.awaitDecisionBriefly(bid)
 	}
 	err := c.Group.AwaitUntil(c.ctx, bid.Decided(), c.attemptTimeout())

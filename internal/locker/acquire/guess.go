@@ -18,7 +18,7 @@ func (c *call) guessSlots() (done bool, err error) {
 }
 
 // takeListingOfGuess returns the first page of a listing, as the nodes have sent it with their refusal of a guess. certain
-// is false if it was taken before, or if the nodes without a listing could change whether enough slots are free.
+// is false if that page has been used, or if the nodes without a listing could change whether enough slots are free.
 func (c *call) takeListingOfGuess(wanted int) (listing slotListing, certain bool) {
 	listings := make([]protocol.Reply, c.Group.Size()) // The vote of a zero reply is pending.
 	if c.lostSlotRound != nil {

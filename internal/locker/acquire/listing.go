@@ -47,7 +47,7 @@ func (c *call) listFreeSlots(wanted int) (slotListing, error) {
 	if err != nil {
 		return slotListing{}, err
 	}
-	followsLostRound := c.targets[0].roundCount > 0
+	followsLostRound := c.targets[0].roundCount > 1 // The first round is the guess, whose loss is no sign of a competitor.
 	if c.options.IsTry() && followsLostRound && listing.isSplit(wanted) && c.hasTimeForRound() {
 		return c.listPages(wanted)
 	}

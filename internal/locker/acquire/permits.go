@@ -71,7 +71,7 @@ func (c *call) searchPermit(mayOvertake bool) error {
 		return lastRefusal
 	}
 	slots := c.semaphore.slots
-	mayQueue := !mayOvertake && !c.retainsSubscriptions && c.timeLeft() >= c.settings().NodeTimeout
+	mayQueue := !mayOvertake && !c.retainsSubscriptions && c.hasTimeToQueue()
 	if mayQueue && c.FreeSlots.BeginSearch(slots, maxConcurrentPermitSearches) {
 		defer c.FreeSlots.EndSearch(slots)
 	} else if mayQueue {
@@ -83,7 +83,7 @@ func (c *call) searchPermit(mayOvertake bool) error {
 
 	tries := baseTriesPerPermitSearch
 	switch {
-	case c.isFirstFairAttempt() && c.hasTimeToQueue():
+	case c.isFairAndAboutToQueue():
 		tries = 1 // Until a Fair call is in the queue, later calls may overtake it.
 	case mayOvertake:
 		// This call gets extra tries because it cannot fall back on a queue. A node lists only a few free slots
@@ -129,7 +129,7 @@ func (c *call) listAndTakeSlot(overtakes bool) (tryAnother bool, err error) {
 
 // roundForFreeSlot tries to lock a slot that c.FreeSlots has suggested. spare is true if no waiter needs the slot.
 func (c *call) roundForFreeSlot(slot int, spare bool) error {
-	c.hasTurnInQueue = spare && !c.isFirstFairAttempt()
+	c.hasTurnInQueue = spare && !c.isFairAndAboutToQueue()
 	err := c.roundForSlots(0, slot)
 	c.hasTurnInQueue = false
 	c.FreeSlots.EndRequest(c.semaphore.slots, slot)

@@ -72,7 +72,7 @@ func (c *call) releaseSubscriptions() {
 // shouldQueueFirst reports whether the call should join the queue without trying for the lock first. It should
 // if that attempt would overtake other waiters or would be in vain.
 func (c *call) shouldQueueFirst() bool {
-	if !c.hasTimeToQueue() {
+	if !c.hasTimeToQueue() && !c.Subscriptions.Ready() {
 		return false
 	}
 	if !c.options.Fair && (len(c.targets) > 1 || c.options.Shared) {
@@ -82,11 +82,8 @@ func (c *call) shouldQueueFirst() bool {
 	return slices.ContainsFunc(c.queueTopics, c.Waiters.Contended)
 }
 
-// hasTimeToQueue reports whether the call can use the queues. That needs a subscription to the nodes' messages, and the
-// call's time could run out before it is ready.
-func (c *call) hasTimeToQueue() bool {
-	return c.queueTopics != nil && (c.timeLeft() >= c.settings().NodeTimeout || c.Subscriptions.Ready())
-}
+// hasTimeToQueue reports whether the call has time for the queues, even if it must first subscribe to the nodes' messages.
+func (c *call) hasTimeToQueue() bool { return c.timeLeft() >= c.settings().NodeTimeout }
 
 // runAttempt makes one attempt. A non-nil refusal means that it failed but a later attempt may succeed.
 // Otherwise the error, which is nil on success, is the final result of the call.

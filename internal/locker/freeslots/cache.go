@@ -2,7 +2,7 @@
 //
 // A call does not ask which slots are free before its first round. The [Cache] guesses instead: a slot that was recently
 // free, or else the next in a rotation. The Cache also prevents concurrent calls of one Locker from requesting the same slot. Its
-// entries are only hints, because a node that refuses a guess lists the free slots.
+// entries are only hints, because a node that refuses a guess usually lists the free slots.
 package freeslots
 
 import (

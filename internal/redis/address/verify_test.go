@@ -72,10 +72,10 @@ func TestEachTLSOptionSkipsOnlyItsPartOfTheVerification(t *testing.T) {
 	right := "cacert=" + mustWriteCA(t, filepath.Join(t.TempDir(), "ca"), root)
 	wrong := "cacert=" + mustWriteCA(t, filepath.Join(t.TempDir(), "ca"), mustIssueCert(t, "other.test", nil))
 	for query, isAccepted := range map[string]bool{
-		right:                               false,
-		right + "&sslHost=server.test":      true,
-		right + "&ssl_check_hostname=false": true,
-		wrong + "&ssl_check_hostname=false": false,
+		right:                                                false,
+		right + "&sslHost=server.test":                       true,
+		right + "&ssl_check_hostname=false":                  true,
+		wrong + "&ssl_check_hostname=false":                  false,
 		wrong + "&ssl_check_hostname=false&skip_verify=true": true,
 		"ssl_check_hostname=false&skip_verify=true":          true,
 	} {

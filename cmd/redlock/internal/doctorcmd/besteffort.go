@@ -93,6 +93,10 @@ func (t *trialReport) tryExclusiveLocks(ctx context.Context, locker *redlock.Loc
 func (t *trialReport) tryOtherKinds(ctx context.Context, locker *redlock.Locker, namePrefix string, timeout time.Duration) {
 	t.sharedErr = unlockIfGranted(locker.TryRLock(ctx, namePrefix+"shared"))
 	t.permitErr = unlockIfGranted(locker.Semaphore(namePrefix+"permits", 2).TryAcquire(ctx))
+	if !errors.Is(t.sharedErr, node.ErrConfig) {
+		// A free permit needs only its own key. A busy semaphore needs the same permissions as a shared lock.
+		t.permitErr = cmp.Or(t.permitErr, t.sharedErr)
+	}
 	t.setErr = unlockIfGranted(multilock.New(locker, namePrefix+"a", namePrefix+"b").TryLock(ctx))
 	if _, isSharded := connect.FindShardedNode(locker); isSharded {
 		t.listErr = connect.ErrKeysAreSharded
