@@ -4,7 +4,7 @@ go 1.27.0
 
 require (
 	github.com/prometheus/client_golang v1.25.0
-	github.com/quorumlock/redlock v0.0.0-20270105215903-bb270c0beaa7
+	github.com/quorumlock/redlock v0.0.0-20270108102934-10de6df78e9c
 )
 
 require (
