@@ -56,9 +56,14 @@ func (t *clusterFixture) requireAllLockKindsWork(open func(...redlock.Option) *r
 		if tries == 10 {
 			t.Fatal("no lock was handed off")
 		}
-		lock := t.mustAcquire(a, "turn")
-		time.AfterFunc(300*time.Millisecond, func() { _ = lock.Unlock(context.Background()) })
-		t.mustUnlock(t.mustAcquire(b, "turn"))
+		// Only a holder that has waited itself knows of the queue, so the lock goes from b to a and back.
+		lock := t.mustAcquire(b, "turn")
+		for _, next := range []*redlock.Locker{a, b} {
+			held := lock
+			time.AfterFunc(300*time.Millisecond, func() { _ = held.Unlock(context.Background()) })
+			lock = t.mustAcquire(next, "turn")
+		}
+		t.mustUnlock(lock)
 	}
 }
 

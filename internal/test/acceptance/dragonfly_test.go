@@ -35,8 +35,10 @@ func TestDragonflyWithDefaultFlagsAndNoGuard(t *testing.T) {
 			t.requireErrorMatches(errOf(locker.List(t.ctx(), "")), redlock.ErrNoQuorum, redlock.ErrConfig, dragonflyFlag)
 			t.requireErrorMatches(errOf(locker.RLock(t.ctx(), "lock:b")),
 				redlock.ErrNoQuorum, redlock.ErrConfig, dragonflyFlag)
-			t.requireErrorMatches(errOf(locker.Semaphore("permits", 2).Acquire(t.ctx())),
-				redlock.ErrNoQuorum, redlock.ErrConfig, dragonflyFlag)
+			semaphore := locker.Semaphore("permits", 1)
+			permit := t.mustLock(semaphore.Acquire(t.ctx())) // Only the search after a wrong guess needs other keys.
+			t.requireErrorMatches(errOf(semaphore.Acquire(t.ctx())), redlock.ErrNoQuorum, redlock.ErrConfig, dragonflyFlag)
+			t.mustUnlock(permit)
 			require.NoError(t, lock.Extend(t.ctx()))
 			t.mustUnlock(lock)
 		}

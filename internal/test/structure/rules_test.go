@@ -26,7 +26,7 @@ var mayImport = map[string]string{
 	"chaos":       "redlock multilock leader node quorum redlocktest internal go-redis",
 	"docker":      "chaos",
 	"cmd":         "chaos redlock multilock groups node quorum redlocktest internal go-redis",
-	"bench":       "chaos redlock multilock groups node redlocktest internal go-redis",
+	"bench":       "chaos redlock multilock leader groups node redlocktest internal go-redis",
 	"judge":       "",
 	"examples":    "redlock multilock leader schedule fence gocron prometheus redlocktest go-redis",
 }
