@@ -20,6 +20,7 @@ func TestSplitVoteDoesNotKeepAFairCallOutOfTheQueue(t *testing.T) {
 		second := holder.newClient()
 		first.subscribeByWaiting()
 		second.subscribeByWaiting()
+		time.Sleep(500 * ms) // A Locker that has just seen contention would queue without an attempt.
 		holder.setLinks(refuseConnections, node1)
 		lock := holder.mustAcquire(tryLock)
 		holder.setLinks(healthy, node1)

@@ -35,10 +35,13 @@ func TestDragonflyWithDefaultFlagsAndNoGuard(t *testing.T) {
 			t.requireErrorMatches(errOf(locker.List(t.ctx(), "")), redlock.ErrNoQuorum, redlock.ErrConfig, dragonflyFlag)
 			t.requireErrorMatches(errOf(locker.RLock(t.ctx(), "lock:b")),
 				redlock.ErrNoQuorum, redlock.ErrConfig, dragonflyFlag)
-			semaphore := locker.Semaphore("permits", 1)
-			permit := t.mustLock(semaphore.Acquire(t.ctx())) // Only the search after a wrong guess needs other keys.
+			// Only the search after a wrong guess needs undeclared keys.
+			semaphore := locker.Semaphore("permits", 2)
+			first := t.mustLock(semaphore.Acquire(t.ctx()))
+			second := t.mustLock(semaphore.Acquire(t.ctx()))
 			t.requireErrorMatches(errOf(semaphore.Acquire(t.ctx())), redlock.ErrNoQuorum, redlock.ErrConfig, dragonflyFlag)
-			t.mustUnlock(permit)
+			t.mustUnlock(first)
+			t.mustUnlock(second)
 			require.NoError(t, lock.Extend(t.ctx()))
 			t.mustUnlock(lock)
 		}
