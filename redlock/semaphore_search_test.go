@@ -304,3 +304,24 @@ func TestAcquireWithoutMessagesRetriesWhenAPermitExpires(t *testing.T) {
 		c.assertElapsedBetween(900*ms, 1100*ms)
 	})
 }
+
+// The first page of each node has only high slots, as after their release, and no two nodes have the same ones.
+func TestListingFindsTheSlotsThatTheFirstPageHasSkipped(t *testing.T) {
+	const permits = 1000
+	modelNodes(3).run(t, func(direct *client) {
+		c := direct.withWrappedLinks(func(i int, n *link) fakenode.Sender {
+			return replyEditor{Sender: n, edit: func(req protocol.Request, reply *protocol.Reply) {
+				if req.Op == protocol.OpAcquireAll && req.Slots > 0 {
+					*reply = protocol.Reply{Vote: quorum.Refused, Sent: true, Holder: foreignValue}
+				}
+				if req.Op == protocol.OpSlots && req.FirstSlot == 0 {
+					reply.Free = nil
+					for slot := permits - 300 + i; slot < permits; slot += 3 {
+						reply.Free = append(reply.Free, slot)
+					}
+				}
+			}}
+		})
+		c.assertNoError(errOf(tryPermits(10, permits)(c, "x")))
+	})
+}

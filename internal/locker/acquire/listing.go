@@ -61,6 +61,8 @@ func (c *call) listPages(wanted int) (slotListing, error) {
 	if err != nil {
 		return slotListing{}, err
 	}
+	// The first page may skip from low slots to high ones that were just released, so further pages start at slot 1.
+	listing.nextPageFirstSlot = min(listing.nextPageFirstSlot, 1)
 	for len(listing.freeSlots) < wanted && listing.nextPageFirstSlot > 0 {
 		if c.attemptIsOverdue() {
 			return slotListing{}, errs.ErrWaitOver
