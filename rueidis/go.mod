@@ -3,7 +3,7 @@ module github.com/quorumlock/redlock/rueidis
 go 1.27.0
 
 require (
-	github.com/quorumlock/redlock v0.0.0-20270108102934-10de6df78e9c
+	github.com/quorumlock/redlock v0.0.0-20270108122755-d189e3fe7c10
 	github.com/redis/rueidis v1.0.80
 )
 
