@@ -255,7 +255,13 @@ func (b *bestEffortFixture) testSemaphore(ctx context.Context, t *testing.T) {
 		return
 	}
 	if b.deniesLibraryKeys {
-		_, err := b.fromURL.Semaphore(name, 3).Acquire(ctx)
+		// A free permit needs only its own key. The search after a wrong guess needs the library's keys.
+		const permits = 101
+		semaphore := b.fromURL.Semaphore(name, permits)
+		for range permits {
+			defer must(semaphore.TryAcquire(ctx)).Unlock(ctx)
+		}
+		_, err := semaphore.Acquire(ctx)
 		require.ErrorContains(t, err, "the ACL user needs")
 		return
 	}

@@ -73,7 +73,7 @@ func TestEndpointFailovers(t *testing.T) {
 	}
 
 	r.reportFailovers(endpointFailovers, measured)
-	page := string(must(os.ReadFile("../docs/benchmarks.md")))
+	page := string(must(os.ReadFile("../docs/internals/benchmarks.md")))
 	_, documented, _ := tableAbove(page, "(`go -C bench run . maintenance --rows endpoint ")
 	if r.refill(documented) == "" {
 		t.Errorf("the documented table is missing, or has cells that the suite did not measure:\n%s", documented)
