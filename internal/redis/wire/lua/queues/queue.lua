@@ -142,10 +142,17 @@ local function prolong_queue(queue)
   redis.call('PEXPIRE', queue, '5000')
 end
 
--- first_entry_for returns the first entry whose waiter can use a slot, or nil.
-local function first_entry_for(queue, slot)
+-- try_overtakes returns true if an acquire with the standing 'try' may still overtake this entry. It
+-- may overtake a set for 2 s, because the set may be waiting for another name.
+local function try_overtakes(queue, entry, standing)
+  return standing == 'try' and set_size(entry) ~= nil and now_micros() - ticket_of(queue, entry) <= 2000000
+end
+
+-- first_entry_for returns the first entry whose waiter can use a slot, or nil. If a standing is given, it skips the sets
+-- that an acquire with this standing may overtake.
+local function first_entry_for(queue, slot, standing)
   for entry in entries(queue) do
-    if can_use(entry, slot) then
+    if can_use(entry, slot) and not try_overtakes(queue, entry, standing) then
       return entry
     end
   end
@@ -227,26 +234,20 @@ local function wake_waiters(key)
   announce_release(slots_queue, key, slot)
 end
 
--- try_overtakes returns true if an acquire with the standing 'try' may still overtake this entry. It
--- may overtake a set for 2 s, because the set may be waiting for another name.
-local function try_overtakes(queue, entry, standing)
-  return standing == 'try' and set_size(entry) ~= nil and now_micros() - ticket_of(queue, entry) <= 2000000
-end
-
 -- must_leave_to_first returns true if an acquire must not overtake the first waiter for a slot: its standing is 'yield',
--- a repair is expected, or the waiter has waited for more than 50 ms. In the last case the waiter is told that the key is
--- free, which also proves that its Locker is still subscribed.
+-- a repair is expected, or the waiter has waited for more than 50 ms. In the last case the head of the queue is told that the
+-- key is free, which also proves that its Locker is still subscribed. A waiter behind a set would take that for its turn.
 local function must_leave_to_first(queue, key, slot, standing)
   if awaits_repair(queue) then
     return true
   end
-  local first = first_entry_for(queue, slot)
-  if not first or try_overtakes(queue, first, standing) then
+  local first = first_entry_for(queue, slot, standing)
+  if not first then
     return false
   elseif standing == 'yield' then
     return true
   end
-  return now_micros() - ticket_of(queue, first) > 50000 and publish_free(first, key)
+  return now_micros() - ticket_of(queue, first) > 50000 and publish_free(first_entry_for(queue, slot), key)
 end
 
 -- is_left_to_waiter returns true if a key is free, but must be kept for a waiter (R14).
@@ -273,10 +274,9 @@ local function acquire_shared(key, value, ttl, standing)
   if admits_readers and standing ~= 'turn' then
     local queue = queue_key(key)
     local is_kept_for_repair = awaits_repair(queue)
-    local first = first_entry_for(queue, 0)
+    local first = first_entry_for(queue, 0, standing)
     local joins_first = first and is_reader(value_of(first)) and standing ~= 'yield'
-    local may_pass_first = not first or joins_first or try_overtakes(queue, first, standing)
-    admits_readers = may_pass_first and not is_kept_for_repair
+    admits_readers = (not first or joins_first) and not is_kept_for_repair
   end
   if admits_readers or had_readers and reader_time_left(key, value, holder) then
     add_reader(key, value, ttl, holder)
