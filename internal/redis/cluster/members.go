@@ -48,11 +48,10 @@ func (l *locator) addrOf(member driver.Member) string {
 		return l.members[i].Addr
 	}
 	// CLUSTER NODES puts no brackets around an IPv6 address.
-	colon := strings.LastIndexByte(member.Addr, ':')
-	if colon < 0 {
+	host, port, hasPort := strings.CutLast(member.Addr, ":")
+	if !hasPort {
 		return member.Addr
 	}
-	host, port := member.Addr[:colon], member.Addr[colon+1:]
 	masterHost, _, _ := net.SplitHostPort(l.master)
 	if member.Hostname != "" && net.ParseIP(masterHost) == nil {
 		host = member.Hostname

@@ -16,14 +16,13 @@ const errNoScript = resp.ServerError("NOSCRIPT No matching script")
 
 // translateError turns the errors of go-redis into those that package nodeerror recognises.
 func translateError(err error) error {
-	if err == nil {
-		return nil // Returning early avoids the heap allocation of refusal.
-	}
-	var refusal refusalHiddenFromGoRedis
+	refusal, isRefusal := errors.AsType[refusalHiddenFromGoRedis](err)
 	switch {
+	case err == nil:
+		return nil
 	case errors.Is(err, redis.ErrClosed):
 		return nodeerror.ErrClientClosed
-	case errors.As(err, &refusal):
+	case isRefusal:
 		return refusalAsServerError{refusalHiddenFromGoRedis: refusal}
 	case !nodeerror.ServerReplied(err) && strings.Contains(err.Error(), string(errNoScript)):
 		return errNoScript // A hook may have kept only the text.
