@@ -114,12 +114,10 @@ func TestFairCallWithoutTimeToQueueTakesASparePermit(t *testing.T) {
 	})
 }
 
-// A near node has a leftover key, so the call needs the vote of the distant node.
+// A near node has a leftover key, so the call needs the vote of the distant node. It has no time to subscribe.
 func TestFairCallWithAShortWaitCompletesItsFirstAttempt(t *testing.T) {
 	embeddedNodes(3).run(t, func(c *client) {
 		c.setLinks(latency(20*ms, 20*ms), node2)
-		c.subscribeByWaiting()
-		time.Sleep(500 * ms)
 		c.plantForeignLock(time.Hour, node0)
 		c.assertNoError(c.acquireErr(fairLock, redlock.Wait(60*ms)))
 	})
@@ -157,5 +155,39 @@ func TestNestedFairReadLockIsNotRefusedForAWaitingReader(t *testing.T) {
 		}
 		waiter.cancel()
 		_ = waiter.waitForResult()
+	})
+}
+
+// The holder lacks the second node, and the third is distant, so an attempt would take half of the first call's time.
+func TestFairCallWithAShortWaitKeepsItsPlace(t *testing.T) {
+	embeddedNodes(3).run(t, func(holder *client) {
+		holder.setServerLatency(ms)
+		first := holder.newClient()
+		second := holder.newClient()
+		first.subscribeByWaiting()
+		second.subscribeByWaiting()
+		time.Sleep(500 * ms) // A Locker that has just seen contention would queue without an attempt.
+		holder.setLinks(refuseConnections, node1)
+		lock := holder.mustAcquire(tryLock)
+		holder.setLinks(healthy, node1)
+		first.setLinks(latency(60*ms, 60*ms), node2)
+
+		waitForFirst := first.startCallers(1, first.acquireAndHold(fairLock, 10*ms, redlock.Wait(240*ms)))
+		time.Sleep(30 * ms)
+		waitForSecond := second.startCallers(1, second.acquireAndHold(fairLock, 10*ms))
+		time.Sleep(50 * ms)
+		_ = lock.Unlock(background)
+		holder.assertTrue(waitForFirst()[0].Before(waitForSecond()[0]), "the second call has overtaken the first")
+	})
+}
+
+// A near node has a leftover key, so Resume needs the vote of the distant node. It cannot queue instead.
+func TestResumeWithFairWaitsForADistantNode(t *testing.T) {
+	embeddedNodes(3).run(t, func(c *client) {
+		c.setLinks(latency(20*ms, 20*ms), node2)
+		c.plantForeignLock(time.Hour, node0)
+		value, err := c.mustAcquire(fairLock).Detach()
+		c.assertNoError(err)
+		c.unlock(c.mustLock(c.Resume(background, "x", value, redlock.Fair())))
 	})
 }

@@ -77,7 +77,6 @@ func (a *Acquirer) Lock(ctx context.Context, name string, options settings.Lock,
 		c.options.DisableWaiting()
 		err = c.tryOrWait(c.attemptName)
 	case mode.Shared && len(a.Held.HandlesIn(ctx, name, false)) > 0:
-		c.options.Fair = false // The call cannot queue, so it must not yield to waiting readers.
 		err = c.wait(c.attemptNestedRLock)
 	default:
 		c.queueTopics = []waiting.Topic{{Key: c.targets[0].key}}

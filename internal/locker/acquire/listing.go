@@ -61,7 +61,7 @@ func (c *call) listPages(wanted int) (slotListing, error) {
 	if err != nil {
 		return slotListing{}, err
 	}
-	// The first page may skip from low slots to high ones that were just released, so further pages start at slot 1.
+	// The first page may skip free slots, so further pages start over at slot 1. Slot 0 would request the first page again.
 	listing.nextPageFirstSlot = min(listing.nextPageFirstSlot, 1)
 	for len(listing.freeSlots) < wanted && listing.nextPageFirstSlot > 0 {
 		if c.attemptIsOverdue() {

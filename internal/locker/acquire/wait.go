@@ -72,10 +72,12 @@ func (c *call) releaseSubscriptions() {
 // shouldQueueFirst reports whether the call should join the queue without trying for the lock first. It should
 // if that attempt would overtake other waiters or would be in vain.
 func (c *call) shouldQueueFirst() bool {
-	if !c.hasTimeToQueue() && !c.Subscriptions.Ready() {
+	switch {
+	case c.queueTopics == nil, !c.hasTimeToQueue() && !c.Subscriptions.Ready():
 		return false
-	}
-	if !c.options.Fair && (len(c.targets) > 1 || c.options.Shared) {
+	case c.options.Fair && !c.hasTimeToQueue():
+		return true // A split vote could use up the call's time while later calls enter the queue.
+	case !c.options.Fair && (len(c.targets) > 1 || c.options.Shared):
 		// That other calls wait is no reason, because they may be readers, or sets that have given way.
 		return false
 	}
