@@ -32,7 +32,7 @@ func (cc *callChecker) findUnfairOrder(calls []*call) {
 	order := newGrantOrder(fair)
 	var overtaken []*call
 	for _, c := range fair {
-		later := order.firstWriter[order.after(c.Call+margin)]
+		later := order.first[class{}][order.after(c.Call+margin)]
 		if later != nil && later.served+margin < c.served {
 			overtaken = append(overtaken, c)
 		}

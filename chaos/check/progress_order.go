@@ -12,37 +12,50 @@ import (
 type grantOrder struct {
 	// calls is sorted by the time of the call.
 	calls []*call
-	// firstReader[i] and firstWriter[i] are the reader and the other call in calls[i:] that were granted first.
-	firstReader, firstWriter []*call
+	// first[k][i] is the call of class k in calls[i:] that was granted first.
+	first map[class][]*call
 	// readersUntil[i] is when the last reader in calls[:i] was served.
 	readersUntil []time.Duration
+	// setsUntil[i] is the last time at which a non-blocking call could overtake a waiting set in calls[:i].
+	setsUntil []time.Duration
 }
+
+// class has the properties of a call that decide which waiters it may overtake.
+type class struct{ reads, once bool }
+
+var classes = []class{{false, false}, {false, true}, {true, false}, {true, true}}
 
 func newGrantOrder(calls []*call) grantOrder {
 	o := grantOrder{
 		calls:        calls,
-		firstReader:  firstGrants(calls, true),
-		firstWriter:  firstGrants(calls, false),
+		first:        make(map[class][]*call),
 		readersUntil: make([]time.Duration, len(calls)+1),
+		setsUntil:    make([]time.Duration, len(calls)+1),
 	}
 	for i, c := range calls {
 		o.readersUntil[i+1] = o.readersUntil[i]
+		o.setsUntil[i+1] = o.setsUntil[i]
 		if c.Mode == history.Shared {
 			o.readersUntil[i+1] = max(o.readersUntil[i], c.served)
 		}
+		if c.Set > 0 && c.waits() {
+			o.setsUntil[i+1] = max(o.setsUntil[i], min(c.served, c.Call+tryGrace))
+		}
+	}
+	for _, k := range classes {
+		o.first[k] = firstGrants(calls, k)
 	}
 	return o
 }
 
-// firstGrants returns, for each index i, the call in calls[i:] that was granted first. It considers either the readers or
-// all other calls.
-func firstGrants(calls []*call, ofReaders bool) []*call {
+// firstGrants returns, for each index i, the call of class k in calls[i:] that was granted first.
+func firstGrants(calls []*call, k class) []*call {
 	first := make([]*call, len(calls)+1)
 	for i := len(calls) - 1; i >= 0; i-- {
 		c := calls[i]
 		first[i] = first[i+1]
 		reads := c.Mode == history.Shared
-		if c.Kind == history.Hold && !isDowngraded(c.Record) && reads == ofReaders {
+		if c.Kind == history.Hold && !isDowngraded(c.Record) && k == (class{reads, c.Once}) {
 			first[i] = servedFirst(c, first[i])
 		}
 	}
@@ -65,15 +78,22 @@ func (o grantOrder) after(at time.Duration) int {
 // overtaker considers the calls that must not overtake a waiter, and returns the call that was granted first, or nil.
 // The arguments mode and since give the mode of the waiter and the start of its wait.
 //
-// Nodes look only at the first waiter when they admit a new call. A reader may therefore join readers that are ahead of
-// a writer.
-func (o grantOrder) overtaker(mode history.Mode, since time.Duration, b bounds) *call {
-	tooLate := since + b.order
-	firstLate := o.after(tooLate)
-	writer := o.firstWriter[firstLate]
-	if mode == history.Shared {
-		return writer
+// Nodes look only at the first few waiters when they admit a new call. A reader may therefore join readers that are ahead
+// of a writer, and a non-blocking call that overtakes sets may also overtake the waiters behind those sets.
+func (o grantOrder) overtaker(mode history.Mode, since time.Duration, b bounds) (first *call) {
+	earlier := o.after(since + b.order)
+	for _, k := range classes {
+		if k.reads && mode == history.Shared {
+			continue
+		}
+		tooLate := since + b.order
+		if k.reads {
+			tooLate = max(tooLate, o.readersUntil[earlier]+b.grant)
+		}
+		if k.once {
+			tooLate = max(tooLate, o.setsUntil[earlier]+b.grant)
+		}
+		first = servedFirst(first, o.first[k][o.after(tooLate)])
 	}
-	tooLateToJoin := max(tooLate, o.readersUntil[firstLate]+b.grant)
-	return servedFirst(writer, o.firstReader[o.after(tooLateToJoin)])
+	return first
 }

@@ -142,18 +142,20 @@ local function prolong_queue(queue)
   redis.call('PEXPIRE', queue, '5000')
 end
 
--- try_overtakes returns true if an acquire with the standing 'try' may still overtake this entry. It
--- may overtake a set for 2 s, because the set may be waiting for another name.
-local function try_overtakes(queue, entry, standing)
-  return standing == 'try' and set_size(entry) ~= nil and now_micros() - ticket_of(queue, entry) <= 2000000
-end
-
--- first_entry_for returns the first entry whose waiter can use a slot, or nil. If a standing is given, it skips the sets
--- that an acquire with this standing may overtake.
+-- first_entry_for returns the first entry whose waiter can use a slot, or nil, and the number of sets that it has skipped.
+-- The standing 'try' skips sets that have waited for at most 2 s, because they may be waiting for another name. After
+-- eight such sets the result is nil, because a request for many permits would otherwise read a long queue for each.
 local function first_entry_for(queue, slot, standing)
+  local skipped = 0
   for entry in entries(queue) do
-    if can_use(entry, slot) and not try_overtakes(queue, entry, standing) then
-      return entry
+    if skipped == 8 then
+      return nil
+    elseif can_use(entry, slot) then
+      local may_skip = standing == 'try' and set_size(entry) and now_micros() - ticket_of(queue, entry) <= 2000000
+      if not may_skip then
+        return entry, skipped
+      end
+      skipped = skipped + 1
     end
   end
 end
@@ -235,19 +237,21 @@ local function wake_waiters(key)
 end
 
 -- must_leave_to_first returns true if an acquire must not overtake the first waiter for a slot: its standing is 'yield',
--- a repair is expected, or the waiter has waited for more than 50 ms. In the last case the head of the queue is told that the
--- key is free, which also proves that its Locker is still subscribed. A waiter behind a set would take that for its turn.
+-- a repair is expected, or the waiter has waited for more than 50 ms. In the last case the waiter is told that the key is
+-- free, which also proves that its Locker is still subscribed.
 local function must_leave_to_first(queue, key, slot, standing)
   if awaits_repair(queue) then
     return true
   end
-  local first = first_entry_for(queue, slot, standing)
-  if not first then
+  local first, skipped = first_entry_for(queue, slot, standing)
+  if not first or standing == 'yield' then
+    return first ~= nil
+  elseif now_micros() - ticket_of(queue, first) <= 50000 then
     return false
-  elseif standing == 'yield' then
-    return true
+  elseif skipped > 0 then
+    return publish(value_of(first)) -- The message is empty, because an offer would let the waiter overtake the sets.
   end
-  return now_micros() - ticket_of(queue, first) > 50000 and publish_free(first_entry_for(queue, slot), key)
+  return publish_free(first, key)
 end
 
 -- is_left_to_waiter returns true if a key is free, but must be kept for a waiter (R14).
