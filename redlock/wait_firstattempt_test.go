@@ -191,3 +191,30 @@ func TestResumeWithFairWaitsForADistantNode(t *testing.T) {
 		c.unlock(c.mustLock(c.Resume(background, "x", value, redlock.Fair())))
 	})
 }
+
+// A near node has a leftover key. The first round does not wait for the distant node, and the Wait ends during the second.
+func TestWaitDoesNotCutTheFirstTurnOfAFairCallShort(t *testing.T) {
+	embeddedNodes(3).run(t, func(c *client) {
+		c.setServerLatency(ms)
+		c.subscribeByWaiting()
+		time.Sleep(500 * ms)
+		c.plantForeignLock(time.Hour, node0)
+		c.setLinks(latency(70*ms, 70*ms), node2)
+		c.assertNoError(c.acquireErr(fairLock, redlock.Wait(300*ms)))
+	})
+}
+
+// Only the queue could show that the waiter has crashed, and the call has no time to join it.
+func TestCrashedWaiterDoesNotBlockAFairCallWithAShortWait(t *testing.T) {
+	embeddedNodes(3).run(t, func(c *client) {
+		c.mustAcquire(tryLock, redlock.Lease(sec))
+		crashed := c.newClient()
+		waiter := crashed.enqueueWaiter(fairLock)
+		crashed.setLinks(refuseConnections)
+		_ = crashed.Close()
+		c.assertErrorIs(waiter.waitForResult(), redlock.ErrClosed)
+		time.Sleep(sec)
+		c.assertTrue(c.queueEntryCount() > 0, "the entry of the crashed waiter has expired")
+		c.assertNoError(c.newClient().acquireErr(fairLock, redlock.Wait(100*ms)))
+	})
+}

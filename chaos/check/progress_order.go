@@ -78,8 +78,8 @@ func (o grantOrder) after(at time.Duration) int {
 // overtaker considers the calls that must not overtake a waiter, and returns the call that was granted first, or nil.
 // The arguments mode and since give the mode of the waiter and the start of its wait.
 //
-// Nodes look only at the first few waiters when they admit a new call. A reader may therefore join readers that are ahead
-// of a writer, and a non-blocking call that overtakes sets may also overtake the waiters behind those sets.
+// A reader may join readers that are ahead of a writer. Nodes skip only a few sets when they admit a non-blocking call, so
+// that call may also overtake the waiters behind sets.
 func (o grantOrder) overtaker(mode history.Mode, since time.Duration, b bounds) (first *call) {
 	earlier := o.after(since + b.order)
 	for _, k := range classes {

@@ -34,8 +34,7 @@ func (c *call) attemptPermit() error {
 	if !c.hasTurnInQueue {
 		// A call that is retrying is in no queue, so its turn would never come. Like TryAcquire, it may
 		// therefore overtake the queued waiters.
-		isRetry := c.firstAttemptDone
-		return c.searchPermit(c.options.IsTry() || isRetry)
+		return c.searchPermit(c.options.IsTry() || c.firstAttemptDone)
 	}
 	err := c.roundForSlots(0, c.slotAssignedByQueue)
 	if lostToAnotherClient(err) && !c.firstAttemptDone && c.waitIsOver() {

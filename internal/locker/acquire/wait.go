@@ -69,14 +69,14 @@ func (c *call) releaseSubscriptions() {
 	}
 }
 
-// shouldQueueFirst reports whether the call should join the queue without trying for the lock first. It should
-// if that attempt would overtake other waiters or would be in vain.
+// shouldQueueFirst reports whether the call should join the queue without trying for the lock first. It should if that
+// attempt would overtake other waiters, would be in vain, or could use up the time of a Fair call with a split vote.
 func (c *call) shouldQueueFirst() bool {
 	switch {
-	case c.queueTopics == nil, !c.hasTimeToQueue() && !c.Subscriptions.Ready():
+	case !c.hasTimeToQueue() && !c.Subscriptions.Ready():
 		return false
 	case c.options.Fair && !c.hasTimeToQueue():
-		return true // A split vote could use up the call's time while later calls enter the queue.
+		return c.queueTopics != nil
 	case !c.options.Fair && (len(c.targets) > 1 || c.options.Shared):
 		// That other calls wait is no reason, because they may be readers, or sets that have given way.
 		return false

@@ -21,8 +21,8 @@ const (
 	// maxRelaysUnderWay limits the releases that are being relayed, since a node may fail under thousands of locks.
 	maxRelaysUnderWay = 256
 
-	// maxPermitRelays is a stricter limit for the slots of a semaphore from number 16 on. Each relay reads
-	// the whole queue, so relays for hundreds of permits would make busy nodes miss further releases.
+	// maxPermitRelays is a stricter limit for semaphores, and also the first slot to which it applies. Each relay
+	// reads the whole queue, so relays for hundreds of permits would make busy nodes miss further releases.
 	maxPermitRelays = 16
 )
 

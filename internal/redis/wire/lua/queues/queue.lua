@@ -148,14 +148,16 @@ end
 local function first_entry_for(queue, slot, standing)
   local skipped = 0
   for entry in entries(queue) do
-    if skipped == 8 then
-      return nil
-    elseif can_use(entry, slot) then
+    if can_use(entry, slot) then
       local may_skip = standing == 'try' and set_size(entry) and now_micros() - ticket_of(queue, entry) <= 2000000
       if not may_skip then
-        return entry, skipped
+        -- A waiter behind sets counts only if its Locker is still subscribed, which an empty message tests.
+        return (skipped == 0 or publish(value_of(entry))) and entry or nil, skipped
       end
       skipped = skipped + 1
+      if skipped == 8 then
+        return nil
+      end
     end
   end
 end
@@ -237,8 +239,8 @@ local function wake_waiters(key)
 end
 
 -- must_leave_to_first returns true if an acquire must not overtake the first waiter for a slot: its standing is 'yield',
--- a repair is expected, or the waiter has waited for more than 50 ms. In the last case the waiter is told that the key is
--- free, which also proves that its Locker is still subscribed.
+-- a repair is expected, or the waiter has waited for more than 50 ms. In the last case a waiter that is not behind a set is
+-- told that the key is free, which also proves that its Locker is still subscribed.
 local function must_leave_to_first(queue, key, slot, standing)
   if awaits_repair(queue) then
     return true
@@ -246,12 +248,9 @@ local function must_leave_to_first(queue, key, slot, standing)
   local first, skipped = first_entry_for(queue, slot, standing)
   if not first or standing == 'yield' then
     return first ~= nil
-  elseif now_micros() - ticket_of(queue, first) <= 50000 then
-    return false
-  elseif skipped > 0 then
-    return publish(value_of(first)) -- The message is empty, because an offer would let the waiter overtake the sets.
   end
-  return publish_free(first, key)
+  local is_overdue = now_micros() - ticket_of(queue, first) > 50000
+  return is_overdue and (skipped > 0 or publish_free(first, key))
 end
 
 -- is_left_to_waiter returns true if a key is free, but must be kept for a waiter (R14).
@@ -263,8 +262,8 @@ local function is_left_to_waiter(key, standing)
   return must_leave_to_first(queue, key, 0, standing) or slots_queue and must_leave_to_first(slots_queue, key, slot, standing)
 end
 
--- acquire_shared adds a reader to a key, unless a writer has the key. A writer that is first in the
--- queue keeps the reader out too, unless it is the reader's turn, and so does any waiter if the standing is
+-- acquire_shared adds a reader to a key, unless a writer has the key. A writer that first_entry_for
+-- finds keeps the reader out too, unless it is the reader's turn, and so does any waiter if the standing is
 -- 'yield'. The function returns three things:
 -- nil if the reader was added, and otherwise the value in the key; whether the key had readers before;
 -- and whether any reader with this standing may join now.
