@@ -4,7 +4,7 @@ go 1.27.0
 
 require (
 	github.com/prometheus/client_golang v1.25.0
-	github.com/quorumlock/redlock v0.0.0-20270108122755-d189e3fe7c10
+	github.com/quorumlock/redlock v0.0.0-20270108141331-14aa740da60a
 )
 
 require (

@@ -3,7 +3,7 @@ module github.com/quorumlock/redlock/valkey
 go 1.27.0
 
 require (
-	github.com/quorumlock/redlock v0.0.0-20270108122755-d189e3fe7c10
+	github.com/quorumlock/redlock v0.0.0-20270108141331-14aa740da60a
 	github.com/valkey-io/valkey-go v1.0.81
 )
 
