@@ -93,9 +93,9 @@ func Reentrant() LockOption {
 // waiter has been waiting for 50 ms. Ordering requires pub/sub, and does not apply to calls that are only a few round
 // trips apart.
 //
-// Fair usually costs nothing while the lock is free. With waiters, it limits the throughput of a semaphore shared by
-// several Lockers to roughly one acquisition per round trip. A multi-lock that uses Fair reserves its available locks
-// for much longer while it waits; see package multilock.
+// Fair costs nothing while the lock is free, unless the call has less than three node timeouts left. With waiters, it
+// limits the throughput of a semaphore shared by several Lockers to roughly one acquisition per round trip. A multi-lock
+// that uses Fair reserves its available locks for much longer while it waits; see package multilock.
 //
 // A waiter that crashes or is partitioned from the nodes loses its place in the queue after 30% of the TTL or 3 s,
 // whichever is shorter. In a long or overloaded queue, a waiter can also lose its place a few round trips before it is

@@ -192,8 +192,8 @@ func TestResumeWithFairWaitsForADistantNode(t *testing.T) {
 	})
 }
 
-// A near node has a leftover key. The first round does not wait for the distant node, and the Wait ends during the second.
-func TestWaitDoesNotCutTheFirstTurnOfAFairCallShort(t *testing.T) {
+// A near node has a leftover key. After an abandoned split vote, the Wait would end during the next round.
+func TestSplitVoteDoesNotUseUpTheWaitOfAFairCall(t *testing.T) {
 	embeddedNodes(3).run(t, func(c *client) {
 		c.setServerLatency(ms)
 		c.subscribeByWaiting()

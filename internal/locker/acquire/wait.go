@@ -69,13 +69,14 @@ func (c *call) releaseSubscriptions() {
 	}
 }
 
-// shouldQueueFirst reports whether the call should join the queue without trying for the lock first. It should if that
-// attempt would overtake other waiters, would be in vain, or could use up the time of a Fair call with a split vote.
+// shouldQueueFirst reports whether the call should join the queue without trying for the lock first. It should
+// if that attempt would overtake other waiters or would be in vain.
 func (c *call) shouldQueueFirst() bool {
 	switch {
 	case !c.hasTimeToQueue() && !c.Subscriptions.Ready():
 		return false
-	case c.options.Fair && !c.hasTimeToQueue():
+	case c.options.Fair && c.timeLeft() < 3*c.settings().NodeTimeout:
+		// After a split vote, the call would need time to subscribe, to poll and to make another attempt.
 		return c.queueTopics != nil
 	case !c.options.Fair && (len(c.targets) > 1 || c.options.Shared):
 		// That other calls wait is no reason, because they may be readers, or sets that have given way.

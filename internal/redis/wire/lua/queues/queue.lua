@@ -152,7 +152,8 @@ local function first_entry_for(queue, slot, standing)
       local may_skip = standing == 'try' and set_size(entry) and now_micros() - ticket_of(queue, entry) <= 2000000
       if not may_skip then
         -- A waiter behind sets counts only if its Locker is still subscribed, which an empty message tests.
-        return (skipped == 0 or publish(value_of(entry))) and entry or nil, skipped
+        local counts = skipped == 0 or publish(value_of(entry))
+        return counts and entry or nil, skipped
       end
       skipped = skipped + 1
       if skipped == 8 then
