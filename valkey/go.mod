@@ -3,7 +3,7 @@ module github.com/quorumlock/redlock/valkey
 go 1.27.0
 
 require (
-	github.com/quorumlock/redlock v0.0.0-20270108141331-14aa740da60a
+	github.com/quorumlock/redlock v0.0.0-20270108150808-c8051e3261d7
 	github.com/valkey-io/valkey-go v1.0.81
 )
 
