@@ -229,6 +229,7 @@ func fairCallAfterPlainRelease(f *fixture) {
 	b.configure(func(l *link) { l.messageDelay = nodeTimeout / 10 })
 	first.Unlock()
 	time.Sleep(time.Millisecond) // A node that still had the key would split the vote, and c would join the queue.
-	c.MustLock(fair)
+	// With a short timeout, the call would queue without an attempt.
+	c.WithTimeout(4 * ttl).MustLock(fair)
 	time.Sleep(f.RecoveryLimit()) // Client c holds the lock for longer than b may have to wait.
 }
