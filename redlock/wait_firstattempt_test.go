@@ -12,18 +12,25 @@ import (
 
 // These tests show that a guess, and the attempt that a Fair call makes before it queues, do not harm the call.
 
+// mustHoldWithoutSecondNode acquires the lock on the first and the third node, so that the vote of another call depends on
+// the third. It also returns two clients that are subscribed.
+func (c *client) mustHoldWithoutSecondNode() (lock *redlock.Lock, first, second *client) {
+	c.setServerLatency(ms)
+	first = c.newClient()
+	second = c.newClient()
+	first.subscribeByWaiting()
+	second.subscribeByWaiting()
+	time.Sleep(500 * ms) // A Locker that has just seen contention would queue without an attempt.
+	c.setLinks(refuseConnections, node1)
+	lock = c.mustAcquire(tryLock)
+	c.setLinks(healthy, node1)
+	return lock, first, second
+}
+
 // The holder lacks the second node, and the third is silent for the first caller, whose vote is therefore split.
 func TestSplitVoteDoesNotKeepAFairCallOutOfTheQueue(t *testing.T) {
 	embeddedNodes(3).run(t, func(holder *client) {
-		holder.setServerLatency(ms)
-		first := holder.newClient()
-		second := holder.newClient()
-		first.subscribeByWaiting()
-		second.subscribeByWaiting()
-		time.Sleep(500 * ms) // A Locker that has just seen contention would queue without an attempt.
-		holder.setLinks(refuseConnections, node1)
-		lock := holder.mustAcquire(tryLock)
-		holder.setLinks(healthy, node1)
+		lock, first, second := holder.mustHoldWithoutSecondNode()
 		first.setLinks(dropRequests, node2)
 
 		waitForFirst := first.startCallers(1, first.acquireAndHold(fairLock, 10*ms))
@@ -161,15 +168,7 @@ func TestNestedFairReadLockIsNotRefusedForAWaitingReader(t *testing.T) {
 // The holder lacks the second node, and the third is distant, so an attempt would take half of the first call's time.
 func TestFairCallWithAShortWaitKeepsItsPlace(t *testing.T) {
 	embeddedNodes(3).run(t, func(holder *client) {
-		holder.setServerLatency(ms)
-		first := holder.newClient()
-		second := holder.newClient()
-		first.subscribeByWaiting()
-		second.subscribeByWaiting()
-		time.Sleep(500 * ms) // A Locker that has just seen contention would queue without an attempt.
-		holder.setLinks(refuseConnections, node1)
-		lock := holder.mustAcquire(tryLock)
-		holder.setLinks(healthy, node1)
+		lock, first, second := holder.mustHoldWithoutSecondNode()
 		first.setLinks(latency(60*ms, 60*ms), node2)
 
 		waitForFirst := first.startCallers(1, first.acquireAndHold(fairLock, 10*ms, redlock.Wait(240*ms)))
