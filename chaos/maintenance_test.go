@@ -35,6 +35,12 @@ func TestMaintenancePlansAllowForACatchUpThatWaits(t *testing.T) {
 	}
 }
 
+// With this seed, three of five distant nodes are in quarantine, and each must copy the long locks before it votes.
+func TestMaintenancePlansAllowForCopyingLongLocks(t *testing.T) {
+	slowtest.SkipUnlessEnabledOrRace(t)
+	assertRunPassed(t, RunInTest(t, Config{Tier: Stack, Seed: 45, Runs: 1, Work: fault.MaintenanceWork, Dir: Dir(t)}))
+}
+
 // A generated maintenance plan survives a round trip through its text format. The seeds cover every routine fault of a
 // tier, and Config.Faults restricts a plan to the requested kind.
 func TestMaintenancePlans(t *testing.T) {

@@ -14,10 +14,39 @@ func MaintenancePlan(tier string, seed uint64, kinds []fault.Kind) fault.Plan {
 	d := fault.NewDice(seed, 26)
 	p := fault.Plan{Tier: tier, Seed: seed, Nodes: fault.Pick(d, 1, 1, 3, 3, 5), Names: 6, TTL: 10 * time.Second}
 	p.LongTTL = chooseLongTTL(d)
+	event := stage.DrawEvent(p, kinds)
 	if tier == "stack" {
 		p.Names = 3 // Embedded nodes are slow.
+		event.Pause += copyingTime(p, event.Faults, stackRoundTrip(p))
 	}
-	return stage.MaintenancePlan(p, stage.DrawEvent(p, kinds))
+	return stage.MaintenancePlan(p, event)
+}
+
+// copyingTime returns how much longer than [stage.Settling] the copying of long locks may pause acquisitions. If too few
+// nodes vote, a catch-up also reads the list of each node in quarantine, one list at a time (R19).
+func copyingTime(p fault.Plan, faults []fault.Fault, roundTrip time.Duration) time.Duration {
+	// A list is read twice, each time in a small page and a larger one. The client also has to renew its turn.
+	const roundTripsPerList = 5
+	quarantined := mostInQuarantine(p, faults)
+	if p.LongTTL == 0 || p.Nodes-quarantined > p.Nodes/2 {
+		return 0
+	}
+	return (time.Duration(quarantined*roundTripsPerList) * roundTrip).Round(time.Millisecond)
+}
+
+// mostInQuarantine returns the largest number of restarted nodes that do not vote at the same time.
+func mostInQuarantine(p fault.Plan, faults []fault.Fault) (most int) {
+	for _, latest := range faults {
+		count := 0
+		for _, f := range faults {
+			votesAgain := f.At + f.For + p.TTL + stage.Settling
+			if f.Kind == fault.KillKeep && f.At <= latest.At && latest.At < votesAgain {
+				count++
+			}
+		}
+		most = max(most, count)
+	}
+	return most
 }
 
 // harmlessKinds lists the faults that may accompany routine maintenance: a backup, a flushed script cache, connection

@@ -44,7 +44,7 @@ func newStack(w *world) (*stack, error) {
 	}
 	s := &stack{Nodes: procs.Nodes{Fleet: fleet}, world: w, scriptsSent: make([]int64, fleet.Len()), backups: make([][]any, fleet.Len())}
 	for i, n := range fleet.Nodes() {
-		n.Delay(s.latency(i + 1))
+		n.Delay(stackLatency(s.world.plan, i+1))
 		w.addrs = append(w.addrs, n.Addr())
 	}
 	w.clientsPerProcess = 1 + int(w.plan.Seed%2)
@@ -57,15 +57,18 @@ func newStack(w *world) (*stack, error) {
 	return s, nil
 }
 
-// latency returns how long a packet takes to a healthy node. It differs by node, so that no two nodes answer at the
+// stackLatency returns how long a packet takes to a healthy node. It differs by node, so that no two nodes answer at the
 // same time.
-func (s *stack) latency(number int) time.Duration {
+func stackLatency(p fault.Plan, number int) time.Duration {
 	// The latency stops growing with the TTL where the node timeout does.
-	ttl := min(s.world.plan.TTL, 10*time.Second)
+	ttl := min(p.TTL, 10*time.Second)
 	return time.Duration(number)*(ttl/1500) + time.Duration(7*number-6)*time.Microsecond
 }
 
-func (s *stack) roundTrip() time.Duration { return 2 * s.latency(s.world.plan.Nodes) }
+// stackRoundTrip returns the round-trip time to the slowest node.
+func stackRoundTrip(p fault.Plan) time.Duration { return 2 * stackLatency(p, p.Nodes) }
+
+func (s *stack) roundTrip() time.Duration { return stackRoundTrip(s.world.plan) }
 
 func (s *stack) close() { s.Fleet.Close() }
 
@@ -159,12 +162,12 @@ func (s *stack) restoreSettings(ctx context.Context, _ fault.Fault, number int) 
 }
 
 func (s *stack) beginDelay(_ context.Context, f fault.Fault, number int) error {
-	s.Fleet.Node(number - 1).Delay(s.latency(number) + f.By)
+	s.Fleet.Node(number - 1).Delay(stackLatency(s.world.plan, number) + f.By)
 	return nil
 }
 
 func (s *stack) endDelay(_ context.Context, _ fault.Fault, number int) error {
-	s.Fleet.Node(number - 1).Delay(s.latency(number))
+	s.Fleet.Node(number - 1).Delay(stackLatency(s.world.plan, number))
 	return nil
 }
 
