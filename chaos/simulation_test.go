@@ -204,10 +204,12 @@ func TestChecksAllowForDocumentedLimits(t *testing.T) {
 	seedsByLimit := map[string]uint64{
 		"a process that resumes a lock cannot release it on nodes that it does not reach": 477,
 		"Fair calls keep no order while their Locker first subscribes":                    1796,
+		"a waiter backs off after five lost rounds":                                       663213,
+		"a client without a majority keeps its keys until the stall timeout":              1799302957,
 	}
 	for limit, seed := range seedsByLimit {
 		t.Run(limit, func(t *testing.T) {
-			assertRunPassed(t, RunInTest(t, Config{Tier: Sim, Seed: seed, Runs: 1, Dir: Dir(t)}))
+			assertRunPassed(t, RunInTest(t, Config{Tier: Sim, Seed: seed, Runs: 1, Dir: Dir(t), Floors: check.Tally{Holds: 10}}))
 		})
 	}
 }

@@ -44,7 +44,7 @@ func mustParseRecord(t *testing.T, client int, line string) (r history.Record) {
 			key, value = []string{"call", "return", "end"}[i], word
 		}
 		switch key {
-		case "call", "return", "end", "until", "freed", "minhold", "acquired", "granted", "timeout", "failed":
+		case "call", "return", "end", "until", "freed", "minhold", "acquired", "granted", "timeout", "opened", "failed":
 			if !strings.ContainsAny(value, "smh") {
 				value += "ms"
 			}

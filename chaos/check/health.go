@@ -24,6 +24,17 @@ func (o outages) add(nodes []int, s interval) {
 // majority returns the times at which more than half of the nodes have no outage.
 func (o outages) majority() []interval { return outside(o.ofAtLeast(len(o) - len(o)/2)) }
 
+// majorityAmong returns the times at which the given nodes alone provide a majority. A nil list means all nodes.
+func (o outages) majorityAmong(nodes []int) []interval {
+	restricted := slices.Clone(o)
+	for i := range restricted {
+		if nodes != nil && !slices.Contains(nodes, i+1) {
+			restricted[i] = []interval{{0, never}}
+		}
+	}
+	return restricted.majority()
+}
+
 // ofAtLeast returns the times at which at least the given number of nodes have an outage.
 func (o outages) ofAtLeast(nodes int) []interval {
 	var all []interval
@@ -47,7 +58,8 @@ type health struct {
 	commonMajority []interval
 	// majorityByProcess has the times with a majority for each process that has faults of its own.
 	majorityByProcess map[int][]interval
-	// absent has, for each process, the times at which it certainly has no majority and all its keys have expired.
+	// absent has, for each process, the times at which it cannot block other clients: it has no majority, its keys on the
+	// nodes that it cannot reach have expired, and those nodes give every other client a majority.
 	absent map[int][]interval
 
 	// noClientFault lists the times when no fault of a client has any effect.
@@ -80,6 +92,9 @@ func (r run) health(t timing, work *budget) health {
 	ofProcess := make(map[int][]history.Record)
 	disturbed := slices.Concat(common...)
 	var clientFaults []interval
+	var partitions []history.Record
+	// ofAnyClient has the outages that only some clients notice, and that leave them a majority.
+	ofAnyClient := make(outages, len(common))
 	for rec, f := range r.faults {
 		whole := interval{rec.Call, r.recoveredBy(rec, f.Kind)}
 		disturbed = append(disturbed, whole)
@@ -90,9 +105,13 @@ func (r run) health(t timing, work *budget) health {
 		clientFaults = append(clientFaults, whole)
 		strayKeys := r.strayKeyTimes(rec, f.Kind, t)
 		losesMajority := rec.Nodes == nil || 2*len(rec.Nodes) >= r.plan.Nodes
-		if f.Kind == fault.Part && losesMajority && strayKeys[0].to < rec.Return {
-			process := h.process(f.Client)
-			h.absent[process] = append(h.absent[process], interval{strayKeys[0].to, rec.Return})
+		if !losesMajority {
+			ofAnyClient.add(rec.Nodes, whole)
+		} else if f.Kind == fault.Part && strayKeys[0].to < rec.Return {
+			partition := rec
+			partition.Client = f.Client
+			partition.Call = strayKeys[0].to
+			partitions = append(partitions, partition)
 		}
 		if f.Kind == fault.KillClient && work.spend(len(r.records)) {
 			strayKeys = append(strayKeys, interval{r.lastRecorded(h, rec), rec.Call})
@@ -108,6 +127,18 @@ func (r run) health(t timing, work *budget) health {
 	h.faultFree = outside(disturbed)
 	h.noClientFault = outside(clientFaults)
 	h.commonMajority = common.majority()
+	for i := range ofAnyClient {
+		ofAnyClient[i] = append(ofAnyClient[i], common[i]...)
+	}
+	for _, partition := range partitions {
+		if !work.spend(len(common) * len(disturbed)) {
+			break
+		}
+		// The process keeps setting keys on the nodes that it reaches, and holds them until its stall timeout (R7).
+		undisturbed := ofAnyClient.majorityAmong(partition.Nodes)
+		process := h.process(partition.Client)
+		h.absent[process] = append(h.absent[process], within(undisturbed, interval{partition.Call, partition.Return})...)
+	}
 	for process, faults := range ofProcess {
 		if !work.spend(len(common) * len(disturbed)) {
 			break

@@ -14,6 +14,12 @@ const (
 	newcomerGrace = 50 * time.Millisecond
 	// tryGrace is how much later than a waiting set a non-blocking call may begin and still overtake that set.
 	tryGrace = 2 * time.Second
+	// maxSkippedSets is the number of waiting sets at which a node no longer looks for a waiter behind them.
+	maxSkippedSets = 8
+	// lostRoundsBeforeBackoff is the number of lost rounds in a row after which a waiter delays its polls.
+	lostRoundsBeforeBackoff = 5
+	// catchUpTimeouts is for how many node timeouts the constructor of a Locker may wait for the catch-up of a node.
+	catchUpTimeouts = 8
 	// permitExpiry is the longest time that a waiter needs to notice an expired permit.
 	permitExpiry = time.Second
 	// firstReservation is how long a set initially withholds free locks from later calls, excluding the grace period.
@@ -67,6 +73,9 @@ type bounds struct {
 	// permitSplit is the extra time for a grant if the nodes give a permit to different callers.
 	permitSplit time.Duration
 
+	// backoff is the extra time for a grant to a waiter that has lost many rounds.
+	backoff time.Duration
+
 	// shortReservation is the reservation of a set that still waits for a holder that was there when the set called.
 	shortReservation time.Duration
 	// grace is added to every reservation, to allow for the delay of messages.
@@ -88,6 +97,8 @@ func (t timing) faultFree() bounds {
 		lockSplit:   min(2*(grace+grant), nextPoll),
 		permitSplit: nextPoll,
 
+		backoff: grace,
+
 		shortReservation: firstReservation + grace,
 		grace:            grace,
 	}
@@ -104,6 +115,7 @@ func (t timing) nearFault() bounds {
 	b.order += t.clockSkew
 	b.lockSplit = 0
 	b.permitSplit = 0
+	b.backoff = 0
 	b.shortReservation = laterReservation + b.grace // A held lock may look free to a set.
 	return b
 }

@@ -88,6 +88,7 @@ func (cc *callChecker) callsByName(records []history.Record) map[string][]*call 
 	for _, rec := range records {
 		c := &call{Record: rec, served: grantTime(rec), blocksUntil: cc.blocksUntil(rec)}
 		c.Once = c.Once || rec.Kind == history.Visit
+		cc.excludeCatchUp(c)
 		names := []string{rec.Name}
 		if rec.Kind == history.Try && len(rec.Names) > 0 { // Only a set that was granted has a record for each name.
 			names = rec.Names
@@ -100,6 +101,20 @@ func (cc *callChecker) callsByName(records []history.Record) map[string][]*call 
 		slices.SortStableFunc(list, func(a, b *call) int { return cmp.Compare(a.Call, b.Call) })
 	}
 	return calls
+}
+
+// excludeCatchUp delays the start of a call by the time that the constructor of its Locker may have waited for the
+// catch-up of a node. That wait is long only if another client has stopped while it copied long locks (R19).
+func (cc *callChecker) excludeCatchUp(c *call) {
+	opening := interval{c.Call, min(c.Opened, c.served)}
+	if cc.plan.LongTTL == 0 || opening.to <= opening.from || contains(cc.health.faultFree, opening) {
+		return
+	}
+	delay := min(opening.to-opening.from, catchUpTimeouts*cc.nodeTimeout)
+	c.Call += delay
+	if c.Timeout > 0 {
+		c.Timeout = max(c.Timeout-delay, 1) // Zero would mean that the call has no deadline.
+	}
 }
 
 // distinct returns each call once. A set is listed under each of its names, so only its first name is used.

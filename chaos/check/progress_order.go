@@ -32,6 +32,7 @@ func newGrantOrder(calls []*call) grantOrder {
 		readersUntil: make([]time.Duration, len(calls)+1),
 		setsUntil:    make([]time.Duration, len(calls)+1),
 	}
+	crowded := timesWithManySets(calls)
 	for i, c := range calls {
 		o.readersUntil[i+1] = o.readersUntil[i]
 		o.setsUntil[i+1] = o.setsUntil[i]
@@ -39,13 +40,37 @@ func newGrantOrder(calls []*call) grantOrder {
 			o.readersUntil[i+1] = max(o.readersUntil[i], c.served)
 		}
 		if c.Set > 0 && c.waits() {
-			o.setsUntil[i+1] = max(o.setsUntil[i], min(c.served, c.Call+tryGrace))
+			o.setsUntil[i+1] = max(o.setsUntil[i], hidesWaitersUntil(c, crowded))
 		}
 	}
 	for _, k := range classes {
 		o.first[k] = firstGrants(calls, k)
 	}
 	return o
+}
+
+// timesWithManySets returns the times at which so many sets wait that a node may not see the waiters behind them (R14).
+func timesWithManySets(calls []*call) []interval {
+	var waits []interval
+	for _, c := range calls {
+		if c.Set > 0 && c.waits() {
+			waits = append(waits, interval{c.Call, c.served})
+		}
+	}
+	return covered(waits, maxSkippedSets)
+}
+
+// hidesWaitersUntil returns the last time at which a non-blocking call may overtake a set and the waiters behind it. Each
+// wait of a joined set has a new ticket, so its time starts again.
+func hidesWaitersUntil(set *call, crowded []interval) time.Duration {
+	until := min(set.served, set.Call+tryGrace)
+	if !set.isJoined() {
+		return until
+	}
+	if later := within(crowded, interval{until, set.served}); len(later) > 0 {
+		return later[len(later)-1].to
+	}
+	return until
 }
 
 // firstGrants returns, for each index i, the call of class k in calls[i:] that was granted first.

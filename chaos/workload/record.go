@@ -64,6 +64,8 @@ type How struct {
 	extends bool
 	// granted, if set, receives the time at which a Moved lock was first acquired.
 	granted *time.Time
+	// opened, if set, receives the time at which the Locker for a call through Brief was ready.
+	opened *time.Time
 	// failed, if set, receives the time at which a call through Brief failed, before its Locker is closed.
 	failed *time.Time
 	// retries, if set, counts how often Resume was repeated for a Moved lock.
@@ -90,6 +92,7 @@ func (c *Client) Acquire(ctx context.Context, name string, how How) (Held, histo
 	}
 	r.Features = how.features()
 	how.granted = new(time.Time)
+	how.opened = new(time.Time)
 	how.failed = new(time.Time)
 	how.retries = &r.Retries
 	waitCtx, stop := c.withWaitTimeout(ctx, cmp.Or(how.Patience, c.Patience))
@@ -101,6 +104,9 @@ func (c *Client) Acquire(ctx context.Context, name string, how How) (Held, histo
 	r.Return = c.Log.Now()
 	if !how.granted.IsZero() {
 		r.Granted = c.Log.At(*how.granted)
+	}
+	if !how.opened.IsZero() {
+		r.Opened = c.Log.At(*how.opened)
 	}
 	if !how.failed.IsZero() {
 		r.Failed = c.Log.At(*how.failed)

@@ -159,6 +159,9 @@ func (b Brief) Lock(ctx context.Context, name string, how How) (Held, error) {
 	if err != nil {
 		return nil, err
 	}
+	if how.opened != nil {
+		*how.opened = time.Now()
+	}
 	lock, err := l.Lock(ctx, name, how)
 	if err != nil {
 		if how.failed != nil {
