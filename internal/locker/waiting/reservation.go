@@ -81,12 +81,20 @@ func (m *Machine) reserve(c *Call) {
 
 // onReservationTimer ends the reservation of a set, or the pause of a set that has left all its queues.
 func (m *Machine) onReservationTimer(c *Call) {
-	switch c.state {
-	case callWatching, callPausing:
+	switch {
+	case c.state == callWatching || c.state == callPausing:
 		m.rejoinQueues(c)
-	case callReserving:
+	case c.state == callAttempting || slices.ContainsFunc(c.entries, (*queueEntry).awaitsFirstPoll):
+		// The set cannot tell yet where it blocks others. If it gave way nowhere, it would start a second reservation.
+		m.timers.Set(&c.reservationTimer, m.now.Add(c.entries[0].agent.propagationGracePeriod()/4))
+	case c.state == callReserving:
 		m.endReservation(c)
 	}
+}
+
+// awaitsFirstPoll reports whether the entry has entered its queue, and a poll is about to show what is free there.
+func (e *queueEntry) awaitsFirstPoll() bool {
+	return e.inLocalQueue() && !e.coveredBySuccessfulPoll && e.agent.state == agentHasQuorum
 }
 
 // endReservation makes a set give way where it has kept something free from other waiters. If there is no such place,
