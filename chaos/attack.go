@@ -244,7 +244,7 @@ func PlayOn(ctx context.Context, p fault.Plan, target nemesis.Target, nodes []re
 		return Outcome{Err: err}
 	}
 	visitor := procs.Opener(open).Visitor
-	s := inProcessStage(p, target, nodes, workload.Redlock{Locker: lockers[2]}, func(client int) workload.Locker {
+	s := inProcessStage(p, target, workload.Redlock{Locker: lockers[2]}, func(client int) workload.Locker {
 		if stage.IsBrief(p, client) {
 			return workload.Brief{Open: visitor}
 		}
@@ -263,11 +263,9 @@ func PlayOn(ctx context.Context, p fault.Plan, target nemesis.Target, nodes []re
 
 // inProcessStage returns a Stage whose clients are goroutines and whose store is in memory. lockerOf may return the
 // same Locker for several clients.
-func inProcessStage(p fault.Plan, target nemesis.Target, nodes procs.Clients,
-	fresh workload.Locker, lockerOf func(client int) workload.Locker,
-) *stage.Stage {
+func inProcessStage(p fault.Plan, target nemesis.Target, fresh workload.Locker, lockerOf func(client int) workload.Locker) *stage.Stage {
 	log, store := history.NewLog(nil), &workload.Memory{Checks: p.Fencing}
-	return &stage.Stage{Plan: p, Target: target, Store: store, Log: log, Fresh: fresh, Left: nodes.Left, Work: func(ctx context.Context) {
+	return &stage.Stage{Plan: p, Target: target, Store: store, Log: log, Fresh: fresh, Work: func(ctx context.Context) {
 		var wg sync.WaitGroup
 		for n := 1; n <= p.Clients; n++ {
 			wg.Go(func() { stage.Worker(p, n, lockerOf(n), store, log).Run(ctx) })

@@ -12,7 +12,7 @@ import (
 )
 
 // The scripts of a correct lock. KEYS[1] is the lock, ARGV[1] the holder's value, and ARGV[2] the TTL in milliseconds.
-// Each returns 1 on success.
+// ARGV[3] is the fencing token. Each returns a positive number on success.
 const (
 	// restartGuard makes a node refuse locks for one TTL after it has lost its data.
 	restartGuard = `
@@ -21,6 +21,16 @@ const (
 	setIfFree     = `return redis.call('SET', KEYS[1], ARGV[1], 'NX', 'PX', ARGV[2]) and 1 or 0`
 	deleteIfOwner = `return redis.call('GET', KEYS[1]) == ARGV[1] and redis.call('DEL', KEYS[1]) or 0`
 	extendIfOwner = `return redis.call('GET', KEYS[1]) == ARGV[1] and redis.call('PEXPIRE', KEYS[1], ARGV[2]) or 0`
+	// setAndCount starts a missing counter at the node's time, so that tokens still increase after data loss.
+	setAndCount = `
+		if not redis.call('SET', KEYS[1], ARGV[1], 'NX', 'PX', ARGV[2]) then return 0 end
+		local now = redis.call('TIME')
+		redis.call('SET', KEYS[1] .. ':fence', now[1] .. string.format('%06d', tonumber(now[2])), 'NX')
+		return redis.call('INCR', KEYS[1] .. ':fence')`
+	raiseCounter = `
+		if redis.call('GET', KEYS[1]) ~= ARGV[1] then return 0 end
+		if tonumber(redis.call('GET', KEYS[1] .. ':fence')) < tonumber(ARGV[3]) then redis.call('SET', KEYS[1] .. ':fence', ARGV[3]) end
+		return 1`
 )
 
 // handwritten is the Redlock algorithm as an application might implement it. Its fields are the decisions that such an
@@ -36,6 +46,13 @@ type handwritten struct {
 	// unlocksWithTakeContext sends the release with the context of Take instead of the context of Unlock.
 	unlocksWithTakeContext bool
 	watchdog               watchdogLifetime
+	// renewalsPerTTL sets the interval of the watchdog.
+	renewalsPerTTL float64
+	// addsToDeadline makes a renewal extend the previous deadline, although the keys expire one TTL after the renewal.
+	addsToDeadline bool
+	// hasTokens says that the acquisition returns a counter. The highest counter is the token, which writeBack stores.
+	hasTokens bool
+	writeBack []string
 }
 
 // watchdogLifetime says for how long a lock is renewed.
@@ -51,7 +68,10 @@ const (
 )
 
 // votes counts the answers to a request. A node that returns an error or times out has failed.
-type votes struct{ granted, refused, failed int }
+type votes struct {
+	granted, refused, failed int
+	highest                  int64
+}
 
 func (v votes) nodes() int        { return v.granted + v.refused + v.failed }
 func (v votes) hasMajority() bool { return v.granted > v.nodes()/2 }
@@ -60,6 +80,7 @@ func (v votes) hasMajority() bool { return v.granted > v.nodes()/2 }
 type claim struct {
 	name, value string
 	ttl         time.Duration
+	token       int64
 }
 
 // validUntil returns the expiry of a request that began at the given time, less an allowance for clock drift.
@@ -77,14 +98,27 @@ func newHandwritten(nodes []redis.UniversalClient) *handwritten {
 		newValue:   rand.Text,
 		isAcquired: votes.hasMajority,
 		isRenewed:  votes.hasMajority,
+
+		renewalsPerTTL: 3,
 	}
+}
+
+// addTokens gives a lock fencing tokens, which come from a counter for each name.
+func (h *handwritten) addTokens() {
+	h.hasTokens = true
+	h.acquire = []string{restartGuard + setAndCount}
+	h.writeBack = []string{raiseCounter}
 }
 
 func (h *handwritten) take(ctx context.Context, name string, ttl time.Duration) (*Taken, error) {
 	for ctx.Err() == nil {
-		c := claim{name, h.newValue(), ttl}
+		c := claim{name: name, value: h.newValue(), ttl: ttl}
 		began := time.Now()
 		answers := h.ask(ctx, h.acquire, c)
+		c.token = answers.highest
+		if h.writeBack != nil && h.isAcquired(answers) {
+			answers = h.ask(ctx, h.writeBack, c)
+		}
 		if h.countsFromReply {
 			began = time.Now()
 		}
@@ -108,6 +142,9 @@ func (h *handwritten) hold(takeCtx context.Context, c claim, until time.Time) *T
 		h.ask(ctx, h.release, c)
 		return nil
 	}}
+	if h.hasTokens {
+		taken.Token = uint64(c.token)
+	}
 	lost := make(chan struct{})
 	switch h.watchdog {
 	case noWatchdog:
@@ -124,17 +161,20 @@ func (h *handwritten) hold(takeCtx context.Context, c claim, until time.Time) *T
 	return taken
 }
 
-// renew extends a lock every third of its TTL until ctx is cancelled. It closes lost if the lock expires first.
+// renew extends a lock periodically until ctx is cancelled. It closes lost if the lock expires first.
 func (h *handwritten) renew(ctx context.Context, c claim, until time.Time, lost chan<- struct{}) {
 	expiry := time.AfterFunc(time.Until(until), func() { close(lost) })
 	defer expiry.Stop()
 	for {
-		workload.Idle(ctx, c.ttl/3)
+		workload.Idle(ctx, time.Duration(float64(c.ttl)/h.renewalsPerTTL))
 		began := time.Now()
 		if ctx.Err() != nil || !began.Before(until) {
 			return
 		}
 		if h.isRenewed(h.ask(ctx, []string{extendIfOwner}, c)) && expiry.Stop() {
+			if h.addsToDeadline {
+				began = until
+			}
 			until = c.validUntil(began)
 			expiry.Reset(time.Until(until))
 		}
@@ -150,11 +190,12 @@ func (h *handwritten) ask(ctx context.Context, scripts []string, c claim) (v vot
 		go func() { answers <- runUntilFailure(ctx, node, scripts, c) }()
 	}
 	for range h.nodes {
-		switch answer, err := (<-answers).Int(); {
+		switch answer, err := (<-answers).Int64(); {
 		case err != nil:
 			v.failed++
-		case answer == 1:
+		case answer > 0:
 			v.granted++
+			v.highest = max(v.highest, answer)
 		default:
 			v.refused++
 		}
@@ -166,7 +207,7 @@ func (h *handwritten) ask(ctx context.Context, scripts []string, c claim) (v vot
 func runUntilFailure(ctx context.Context, node redis.UniversalClient, scripts []string, c claim) *redis.Cmd {
 	reply := redis.NewCmdResult(int64(1), nil)
 	for _, script := range scripts {
-		reply = node.Eval(ctx, script, []string{c.name}, c.value, c.ttl.Milliseconds())
+		reply = node.Eval(ctx, script, []string{c.name}, c.value, c.ttl.Milliseconds(), c.token)
 		if reply.Val() != int64(1) {
 			break
 		}

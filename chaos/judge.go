@@ -53,6 +53,9 @@ type Taken struct {
 // and that a free lock can be acquired (C3). If the implementation tolerates only some kinds of faults, list them in
 // cfg.Faults.
 //
+// The implementation may keep keys after Unlock, such as a fencing counter for each name. A key is a leftover, which
+// violates C3, only if it blocks the released lock for half a TTL, or if it has no TTL and the data keeps growing.
+//
 // After the random plans, Judge runs short directed plans that expose common mistakes, such as an Unlock that does not
 // compare the value. It stops at the first directed plan that fails. If the failure matches one of those mistakes,
 // [Found.Err] says what to check. These plans are skipped if cfg.Plan is set, and use only faults that cfg.Faults and
@@ -92,7 +95,9 @@ func Judge(ctx context.Context, fleet *redlocktest.Fleet, cfg Config, lock Subje
 	p.Play = func(ctx context.Context, _ *testing.T, p fault.Plan) Outcome {
 		p.Fencing = p.Fencing && lock.Tokens
 		warmUp(ctx, p, locker)
-		o := inProcessStage(p, target, procs.Admins(fleet), retryingLocker{locker}, func(int) workload.Locker { return locker }).Play(ctx)
+		s := inProcessStage(p, target, retryingLocker{locker}, func(int) workload.Locker { return locker })
+		s.Keys = func(ctx context.Context) (map[string]stage.Key, error) { return subjectKeys(ctx, fleet) }
+		o := s.Play(ctx)
 		// An empty name is reserved for handwritten histories.
 		o.Header.Lock = cmp.Or(lock.Name, "unnamed")
 		o.Header.RoundTrip = lock.RoundTrip
@@ -117,6 +122,16 @@ func Judge(ctx context.Context, fleet *redlocktest.Fleet, cfg Config, lock Subje
 		found.addCheck(untestedDataLoss(cfg.Seed, dataLossMissed))
 	}
 	return found, ctx.Err()
+}
+
+// subjectKeys describes the keys that a Subject may have written. Existing servers can have other clients, so only the
+// keys that contain one of the suite's lock names count there.
+func subjectKeys(ctx context.Context, fleet *redlocktest.Fleet) (map[string]stage.Key, error) {
+	pattern := "*chaos/*"
+	if fleet.Abilities().Empty {
+		pattern = "*"
+	}
+	return procs.Admins(fleet).Keys(ctx, pattern)
 }
 
 // firstHalfOf returns a generator of plans that end halfway, which leaves time for the directed plans in a default run.

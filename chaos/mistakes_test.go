@@ -64,6 +64,9 @@ var mistakes = []mistake{
 	{"The release uses the cancelled context of the acquisition", "was left behind", func(h *handwritten) {
 		h.unlocksWithTakeContext = true
 	}},
+	{"Each acquisition leaves a key without a TTL", "still growing", func(h *handwritten) {
+		h.release = []string{`redis.call('SET', 'released:' .. ARGV[1], 1) ` + deleteIfOwner}
+	}},
 	{"A failed attempt keeps its keys", "releases the keys", func(h *handwritten) {
 		h.rollBack = nil
 	}},
@@ -102,7 +105,7 @@ func handwrittenWith(change func(*handwritten)) subjectOpener {
 	return func(_ *testing.T, nodes []redis.UniversalClient) Subject {
 		lock := newHandwritten(nodes)
 		change(lock)
-		return Subject{Name: "handwritten", Take: lock.take}
+		return Subject{Name: "handwritten", Take: lock.take, Tokens: lock.hasTokens}
 	}
 }
 
@@ -122,11 +125,15 @@ func thisLibrary(t *testing.T, nodes []redis.UniversalClient) Subject {
 }
 
 // judgeOnFiveNodes runs Judge in simulated time. If stopAt is set, the run ends as soon as Found.Err contains it.
-func judgeOnFiveNodes(t *testing.T, cfg Config, open subjectOpener, stopAt string) (found *Found) {
+func judgeOnFiveNodes(t *testing.T, cfg Config, open subjectOpener, stopAt string) *Found {
+	return judgeOnNodes(t, 5, cfg, open, stopAt)
+}
+
+func judgeOnNodes(t *testing.T, size int, cfg Config, open subjectOpener, stopAt string) (found *Found) {
 	synctest.Test(t, func(t *testing.T) {
 		t.Cleanup(func() { time.Sleep(10 * time.Second) }) // Watchdogs must end before the bubble does.
 		var nodes []redis.UniversalClient
-		fleet := redlocktest.New(t, 5, redlocktest.Piped())
+		fleet := redlocktest.New(t, size, redlocktest.Piped())
 		for _, n := range fleet.Nodes() {
 			options := n.Options()
 			options.ContextTimeoutEnabled = true
@@ -182,9 +189,10 @@ func TestJudgeRejectsCommonMistakes(t *testing.T) {
 func TestJudgePassesCorrectLocks(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)
 	for name, open := range map[string]subjectOpener{
-		"without renewal": handwrittenWith(func(*handwritten) {}),
-		"with renewal":    handwrittenWith(func(h *handwritten) { h.watchdog = untilUnlock }),
-		"this library":    thisLibrary,
+		"without renewal":              handwrittenWith(func(*handwritten) {}),
+		"with renewal":                 handwrittenWith(func(h *handwritten) { h.watchdog = untilUnlock }),
+		"with a counter for each name": handwrittenWith((*handwritten).addTokens),
+		"this library":                 thisLibrary,
 	} {
 		t.Run(name, func(t *testing.T) {
 			for run := range seeds.ShortOrLong[uint64](1, 100) {

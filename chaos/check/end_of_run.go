@@ -125,6 +125,8 @@ func (r run) checkLeftovers() Result {
 		text := fmt.Sprintf("key %q was left behind although no client holds the lock", key.Name)
 		if r.plan.Leases && key.Text != "" {
 			text += fmt.Sprintf(": %s (nodes %v)", key.Text, key.Nodes)
+		} else if key.Text != "" && len(key.Nodes) == 0 {
+			text += ": " + key.Text
 		}
 		found.add(Left, recordList(key), "%s", text)
 		// The recovery phase records a key only after it has waited about this long for the key to disappear.

@@ -5,7 +5,6 @@ package procs
 import (
 	"context"
 	"errors"
-	"fmt"
 	"regexp"
 	"slices"
 	"strconv"
@@ -185,7 +184,7 @@ func (nodes Clients) scan(ctx context.Context, pattern string) (keys []string, e
 	for i, n := range nodes {
 		scan := n.Scan(ctx, 0, pattern, 1000).Iterator()
 		for scan.Next(ctx) {
-			keys = append(keys, fmt.Sprintf("%s on node %d", scan.Val(), i+1))
+			keys = append(keys, keyOnNode(scan.Val(), i))
 		}
 		err = errors.Join(err, scan.Err())
 	}

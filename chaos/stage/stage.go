@@ -36,6 +36,9 @@ type Stage struct {
 	Fresh workload.Locker
 	// Left lists the suite's lock keys that remain on the nodes.
 	Left func(ctx context.Context) ([]string, error)
+	// Keys is set instead of Left for another lock implementation, which may keep keys such as counters. It describes
+	// all keys that the implementation may have written.
+	Keys func(ctx context.Context) (map[string]Key, error)
 	// Visitor, if set, opens a Locker that the recovery phase uses for a single attempt and then closes.
 	Visitor func() (workload.Closer, error)
 	// Scripts returns the number of scripts that each node has executed so far. If it is nil, C4 is not checked.
@@ -203,6 +206,10 @@ func (s *Stage) runRecoveryPhase(ctx context.Context) error {
 	}
 	if s.Plan.Hold > 0 {
 		// The search for leftover keys would take as long as the directed plan itself. The random plans include it.
+		return errors.Join(errs...)
+	}
+	if s.Keys != nil {
+		errs = append(errs, s.checkSubjectKeys(ctx, names[0]))
 		return errors.Join(errs...)
 	}
 	keys, err := s.findLeftovers(ctx, names, remaining.LongTTL)

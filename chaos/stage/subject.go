@@ -1,0 +1,155 @@
+package stage
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/quorumlock/redlock/chaos/history"
+	"github.com/quorumlock/redlock/chaos/workload"
+)
+
+// Key describes a key on one node.
+type Key struct {
+	// Expires is true if the key has a TTL.
+	Expires bool
+	// Size is the length of a string, or the number of elements in a collection. It is zero if the key expires.
+	Size int64
+}
+
+const (
+	// largestBatch is the number of acquisitions in the last test for growth. Almost as many precede it, so a log that
+	// is trimmed to 1,000 entries has stopped growing by then.
+	largestBatch = 1024
+	// maxKeysReported limits the findings about a lock that leaves thousands of keys.
+	maxKeysReported = 3
+)
+
+// checkSubjectKeys records the leftovers of another lock implementation: keys that block the lock, and keys that grow
+// without bound. The suite cannot tell the purpose of a key, so it observes how the lock and its keys behave.
+func (s *Stage) checkSubjectKeys(ctx context.Context, name string) error {
+	keys, err := s.findBlockingKeys(ctx, name)
+	reason := "the lock stays blocked after Unlock, or after a cancelled call"
+	if err == nil && len(keys) == 0 {
+		keys, err = s.findGrowingKeys(ctx, name)
+		reason = fmt.Sprintf("the data without a TTL was still growing after %d acquisitions", largestBatch)
+	}
+	if err != nil || ctx.Err() != nil {
+		return err
+	}
+	slices.Sort(keys)
+	for _, key := range keys[:min(len(keys), maxKeysReported)] {
+		s.Log.Add(history.Record{Kind: history.Leftover, Name: key, Text: reason, Call: s.Log.Now()})
+	}
+	return nil
+}
+
+// findBlockingKeys returns the keys that keep a released lock from being acquired. It allows half a TTL, because a
+// whole TTL would hide a missing release. Like findLeftovers, it reports keys only if no repetition is clean.
+func (s *Stage) findBlockingKeys(ctx context.Context, name string) ([]string, error) {
+	end := time.Now().Add(2 * Bound(s.Plan))
+	for isRepetition := false; ctx.Err() == nil; isRepetition = true {
+		whenFree, ok := s.timeLock(ctx, name, Bound(s.Plan))
+		if !ok {
+			return nil, nil // The recovery check reports a lock that cannot be acquired at all.
+		}
+		limit := s.Plan.TTL / 2
+		if isRepetition {
+			// Earlier keys have had a TTL to expire, so the first call has measured how slow the lock itself is.
+			limit += whenFree
+		}
+		// This call gives up while its requests are in flight, so the lock has to roll them back.
+		s.timeLock(ctx, name, s.Plan.TTL/5000)
+		keys, err := s.Keys(ctx)
+		if took, ok := s.timeLock(ctx, name, limit); ok && took <= limit {
+			return nil, nil
+		}
+		if err == nil && len(keys) == 0 || time.Now().After(end) {
+			return likelyLockKeys(keys), err
+		}
+		workload.Idle(ctx, s.Plan.TTL)
+	}
+	return nil, nil
+}
+
+// likelyLockKeys returns the keys that expire, or all keys if none does. A finding then does not blame a counter.
+func likelyLockKeys(keys map[string]Key) []string {
+	all := slices.Collect(maps.Keys(keys))
+	expiring := slices.DeleteFunc(slices.Clone(all), func(name string) bool { return !keys[name].Expires })
+	if len(expiring) == 0 {
+		return all
+	}
+	return expiring
+}
+
+// timeLock acquires and releases a lock, and returns how long the acquisition took.
+func (s *Stage) timeLock(ctx context.Context, name string, timeout time.Duration) (took time.Duration, ok bool) {
+	waitCtx, stop := context.WithTimeout(ctx, timeout)
+	defer stop()
+	began := time.Now()
+	lock, err := s.Fresh.Lock(waitCtx, name, workload.How{})
+	took = time.Since(began)
+	if err != nil {
+		return took, false
+	}
+	_ = lock.Unlock(ctx)
+	return took, true
+}
+
+// findGrowingKeys uses a lock in batches of doubling size, and returns the keys that the last batch has added or
+// enlarged. It returns nothing as soon as one batch adds no data without a TTL, which is usually the first.
+func (s *Stage) findGrowingKeys(ctx context.Context, name string) ([]string, error) {
+	var before map[string]Key
+	after, err := s.Keys(ctx)
+	for batch := 2; err == nil && batch <= largestBatch; batch *= 2 {
+		for range batch {
+			if !s.lockWithWaiter(ctx, name) {
+				return nil, nil
+			}
+		}
+		before = after
+		after, err = s.Keys(ctx)
+		if persistentSize(after) <= persistentSize(before) {
+			return nil, err
+		}
+	}
+	var grown []string
+	for key, now := range after {
+		if earlier, existed := before[key]; !now.Expires && (!existed || now.Size > earlier.Size) {
+			grown = append(grown, key)
+		}
+	}
+	return grown, err
+}
+
+// lockWithWaiter holds a lock while another call gives up waiting, because a failed call can leave data too. It reports
+// whether the lock was acquired.
+func (s *Stage) lockWithWaiter(ctx context.Context, name string) bool {
+	waitCtx, stop := context.WithTimeout(ctx, Bound(s.Plan))
+	defer stop()
+	lock, err := s.Fresh.Lock(waitCtx, name, workload.How{})
+	if err != nil {
+		return false
+	}
+	patience := s.Plan.TTL / 100
+	// The waiter has its own goroutine, because it may block on a local mutex until Unlock.
+	var waiter sync.WaitGroup
+	waiter.Go(func() { s.timeLock(ctx, name, patience) })
+	workload.Idle(ctx, 2*patience)
+	_ = lock.Unlock(ctx)
+	waiter.Wait()
+	return ctx.Err() == nil
+}
+
+// persistentSize counts the keys without a TTL and their contents.
+func persistentSize(keys map[string]Key) (size int64) {
+	for _, key := range keys {
+		if !key.Expires {
+			size += 1 + key.Size
+		}
+	}
+	return size
+}
