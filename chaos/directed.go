@@ -12,14 +12,14 @@ import (
 
 // runDirectedPlans runs each directed plan whose faults cfg and p allow, and adds the results to found. It stops at the
 // first violation, because one mistake often fails several plans, whose advice would then mislead.
-func runDirectedPlans(ctx context.Context, cfg Config, p Player, found *Found) {
+func runDirectedPlans(ctx context.Context, cfg Config, p Player, hasTokens bool, found *Found) {
 	kinds := cfg.Chosen(p.Kinds)
 	isExcluded := func(k fault.Kind) bool { return !slices.Contains(kinds, k) }
 	for _, directed := range directedPlans {
 		if ctx.Err() != nil {
 			return
 		}
-		if slices.ContainsFunc(directed.needs, isExcluded) {
+		if slices.ContainsFunc(directed.needs, isExcluded) || directed.needsTokens && !hasTokens {
 			continue
 		}
 		plan := directed.complete(directedPlanBase(found.Next(cfg).Seed, cfg))
@@ -27,7 +27,7 @@ func runDirectedPlans(ctx context.Context, cfg Config, p Player, found *Found) {
 		result := runAfter(ctx, cfg, p, found, plan)
 		// The coverage minimums show whether the random plans have tested anything, so only those plans count.
 		result.Stats = check.Stats{}
-		if result.hasFinding(directed.exposes) {
+		if slices.ContainsFunc(directed.exposes, result.hasFinding) {
 			result.addAdvice(fmt.Sprintf("In the plan with seed %d, %s. %s.", plan.Seed, directed.situation, directed.advice))
 		}
 		found.Add(result)

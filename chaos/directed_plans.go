@@ -1,6 +1,7 @@
 package chaos
 
 import (
+	"slices"
 	"time"
 
 	"github.com/quorumlock/redlock/chaos/check"
@@ -12,12 +13,14 @@ import (
 // The times in this file are percentages of the TTL. One client, the holder, acquires a lock at 5 and calls Unlock
 // Plan.Hold later. Unless it is renewed, its key expires at 105. From 25 on, the other clients keep calling for the lock.
 type directedPlan struct {
-	// exposes is the kind of finding that these mistakes cause.
-	exposes check.Kind
+	// exposes lists the kinds of findings that these mistakes cause.
+	exposes []check.Kind
 	// situation and advice explain such a finding to the author of the lock.
 	situation, advice string
 	// needs lists the kinds of faults without which the plan would test nothing. Its other faults are optional.
 	needs []fault.Kind
+	// needsTokens is true if the plan tests only fencing tokens.
+	needsTokens bool
 	// complete sets the hold, the duration and the faults of the plan.
 	complete func(p fault.Plan) fault.Plan
 }
@@ -25,7 +28,16 @@ type directedPlan struct {
 // directedPlans is ordered so that a mistake usually fails the plan with the matching advice first.
 var directedPlans = []directedPlan{
 	{
-		exposes:   check.DoubleGrant,
+		exposes:   []check.Kind{check.TokenRepeated, check.TokenBack},
+		situation: "successive holders reach different majorities",
+		advice: "Check that the token is the highest counter of a quorum, and that it is written back to a quorum " +
+			"before the lock is granted",
+		needs:       []fault.Kind{fault.Cut},
+		needsTokens: true,
+		complete:    rotatingMajorityPlan,
+	},
+	{
+		exposes:   []check.Kind{check.DoubleGrant},
 		situation: "the holder calls Unlock after more than a TTL",
 		advice: "Check that a key is deleted only if it has the caller's unique value, that the validity counts from " +
 			"before the request, and that the lock is renewed for as long as it is reported as held. Many calls " +
@@ -33,14 +45,14 @@ var directedPlans = []directedPlan{
 		complete: lateUnlockPlan,
 	},
 	{
-		exposes:   check.DoubleGrant,
+		exposes:   []check.Kind{check.DoubleGrant},
 		situation: "different nodes are unreachable for the holder and for later calls",
 		advice:    "Check that the quorum is more than half of all nodes, and that an error does not count as a vote",
 		needs:     []fault.Kind{fault.Cut},
 		complete:  shiftingPartitionPlan,
 	},
 	{
-		exposes:   check.DoubleGrant,
+		exposes:   []check.Kind{check.DoubleGrant},
 		situation: "the holder cannot reach a quorum for a TTL, and then calls Unlock",
 		advice: "Check that the holder stops relying on the lock one TTL after the last renewal that a quorum confirmed, " +
 			"that an error does not count as success, and that Unlock compares the value",
@@ -48,28 +60,36 @@ var directedPlans = []directedPlan{
 		complete: failedRenewalPlan,
 	},
 	{
-		exposes:   check.DoubleGrant,
+		exposes:   []check.Kind{check.DoubleGrant},
+		situation: "the holder renews its lock, and then cannot reach a quorum for a TTL",
+		advice: "Check that a renewal sets the deadline to one TTL after its request was sent, instead of adding to the " +
+			"previous deadline, and that this deadline applies even while later renewals fail",
+		needs:    []fault.Kind{fault.Cut},
+		complete: outageAfterRenewalPlan,
+	},
+	{
+		exposes:   []check.Kind{check.DoubleGrant},
 		situation: "requests are slow, and the holder calls Unlock just before its key expires",
 		advice:    "Check that the acquisition and the release are each a single command or script",
 		needs:     []fault.Kind{fault.Slow},
 		complete:  slowUnlockPlan,
 	},
 	{
-		exposes:   check.Stuck,
+		exposes:   []check.Kind{check.Stuck},
 		situation: "the holder's release is lost",
 		advice:    "Check that the key expires after the TTL, and that neither failed attempts nor renewals after Unlock extend it",
 		needs:     []fault.Kind{fault.Cut},
 		complete:  lostReleasePlan,
 	},
 	{
-		exposes:   check.Stuck,
+		exposes:   []check.Kind{check.Stuck},
 		situation: "a client is partitioned after the first command of an acquisition",
 		advice:    "Check that one command or script sets both the key and its TTL",
 		needs:     []fault.Kind{fault.Cut, fault.CutOut},
 		complete:  interruptedAcquisitionPlan,
 	},
 	{
-		exposes:   check.Stuck,
+		exposes:   []check.Kind{check.Stuck},
 		situation: "the nodes become reachable one at a time",
 		advice:    "Check that an attempt without a quorum releases the keys that it has set",
 		needs:     []fault.Kind{fault.Cut},
@@ -120,6 +140,39 @@ func failedRenewalPlan(p fault.Plan) fault.Plan {
 	return withOutage(p, majority, 20, 120)
 }
 
+// outageAfterRenewalPlan is like failedRenewalPlan, but lets the holder renew first, at any interval up to 70. Its keys
+// on the majority expire by 180, whereas a deadline to which a TTL was added lasts until about 205 or later.
+func outageAfterRenewalPlan(p fault.Plan) fault.Plan {
+	majority := fault.NewDice(p.Seed, 0).Order(p.Nodes)[:p.Nodes/2+1]
+	p.Clients = 9
+	p.Hold = percent(p, 200)
+	p.Duration = percent(p, 205)
+	return withOutage(p, majority, 80, 180)
+}
+
+// rotatingMajorityPlan grants the lock on all nodes, and then once without each minority. Unless the token is written
+// back, the highest counter ends up on a single minority, and the next majority issues a token that is no higher.
+//
+// Each call has a turn of its own, because a release that missed a node would block the next majority for a TTL.
+func rotatingMajorityPlan(p fault.Plan) fault.Plan {
+	const firstTurn, turnLength = 22, 64
+	p.Clients = 2
+	p.Hold = percent(p, 2)
+	p.Patience = percent(p, turnLength) * 7 / 8 // The second client then calls once in each turn.
+	minority := (p.Nodes - 1) / 2
+	if minority == 0 {
+		p.Duration = percent(p, firstTurn)
+		return p
+	}
+	at := firstTurn
+	for nodes := range slices.Chunk(fault.NewDice(p.Seed, 0).Order(p.Nodes), minority) {
+		p = withOutage(p, nodes, at, at+turnLength-1)
+		at += turnLength
+	}
+	p.Duration = percent(p, at)
+	return p
+}
+
 // slowUnlockPlan lets the key expire during a release that takes two commands. The holder calls Unlock at 102, so the
 // commands arrive at 104 and 108. The delay is short enough for a lock whose requests time out after 5% of the TTL.
 func slowUnlockPlan(p fault.Plan) fault.Plan {
@@ -135,9 +188,12 @@ func slowUnlockPlan(p fault.Plan) fault.Plan {
 }
 
 // lostReleasePlan partitions all nodes before the holder calls Unlock. The recovery phase has to wait for the key to
-// expire.
+// expire. The partition ends before 55, so that a watchdog that outlives Unlock can renew the key, even if it runs only
+// once per half TTL.
 func lostReleasePlan(p fault.Plan) fault.Plan {
-	return withOutage(p, firstNodes(p.Nodes), 20, 65)
+	p.Hold = percent(p, 13)
+	p.Patience = percent(p, 25) // The release times out during the partition.
+	return withOutage(p, firstNodes(p.Nodes), 15, 51)
 }
 
 // interruptedAcquisitionPlan lets the nodes execute the holder's first command, but drops the reply and any rollback.

@@ -111,7 +111,7 @@ func Judge(ctx context.Context, fleet *redlocktest.Fleet, cfg Config, lock Subje
 	}
 	found := runUntilCovered(ctx, nil, cfg, p)
 	if cfg.Plan == "" {
-		runDirectedPlans(ctx, cfg, p, found)
+		runDirectedPlans(ctx, cfg, p, lock.Tokens, found)
 	}
 	if !cfg.wantsDataLoss() {
 		return found, ctx.Err()

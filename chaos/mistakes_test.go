@@ -12,6 +12,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/redlock/chaos/internal/seeds"
+	"github.com/quorumlock/redlock/chaos/report"
 	"github.com/quorumlock/redlock/internal/test/require"
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 	"github.com/quorumlock/redlock/redlock"
@@ -95,6 +96,14 @@ var mistakes = []mistake{
 	}},
 	{"Renewal continues after `Unlock`", "renewals after Unlock", func(h *handwritten) {
 		h.watchdog = untilRefused
+	}},
+	{"A renewal adds the TTL to the previous deadline", "instead of adding", func(h *handwritten) {
+		h.watchdog = untilUnlock
+		h.addsToDeadline = true
+	}},
+	{"The token is not written back to a quorum", "written back", func(h *handwritten) {
+		h.addTokens()
+		h.writeBack = nil
 	}},
 }
 
@@ -199,7 +208,11 @@ func TestJudgePassesCorrectLocks(t *testing.T) {
 				found := judgeOnFiveNodes(t, Config{Seed: *firstSeed + run*seedStride, Dir: Dir(t)}, open, "")
 				require.NoError(t, found.Err())
 				// Only the time of the plans is limited. A run is longer if it is extended, or repeats the data loss plan.
-				if isUsual := found.Runs == len(directedPlans)+2; isUsual && found.Took > 18*time.Second {
+				usualRuns := len(directedPlans) + 2
+				if found.Checks["tokens"].Verdict == report.NotClaimed {
+					usualRuns--
+				}
+				if found.Runs == usualRuns && found.Took > 18*time.Second {
 					t.Errorf("seed %d took %v", found.Config.Seed, found.Took)
 				}
 			}
