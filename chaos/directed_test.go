@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -36,6 +38,26 @@ func TestDirectedPlansUseOnlyTheChosenFaults(t *testing.T) {
 	}
 	if found.Runs != 2 || !strings.Contains(fmt.Sprint(found.Err()), "In the plan with seed 1, the holder calls Unlock") {
 		t.Errorf("%d plans: %v", found.Runs, found.Err())
+	}
+}
+
+func TestJudgeReportNamesTheSubjectAndGivesTheAdvice(t *testing.T) {
+	const advice = "the holder calls Unlock after more than a TTL. Check that a key is deleted only"
+	var r report.Report
+	judgeOnFiveNodes(t, Config{Faults: []fault.Kind{fault.Pause}}, blindUnlock, advice).Report(&r)
+	dir := t.TempDir()
+	require.NoError(t, report.Write(dir, &r))
+	for file, subject := range map[string]string{
+		report.HTML:     "<dt>Lock under test</dt><dd>handwritten</dd>",
+		report.Markdown: "Lock under test: ",
+		report.JSON:     `"subject": "handwritten"`,
+	} {
+		content, err := os.ReadFile(filepath.Join(dir, file))
+		require.NoError(t, err)
+		require.Contains(t, string(content), advice, subject)
+		if strings.Contains(string(content), "<dt>Library</dt>") {
+			t.Errorf("%s shows an unknown library", file)
+		}
 	}
 }
 

@@ -51,6 +51,8 @@ type Found struct {
 	Kept int
 	// replayFormat is a copy of Player.replayFormat.
 	replayFormat string
+	// subject is a copy of Player.subject.
+	subject string
 	// plannedFaults is how many faults the plans had. minFaults is the configured coverage minimum for faults.
 	plannedFaults, minFaults int
 	// injectionErrors holds the errors of the first few invalid plans.
@@ -106,7 +108,7 @@ func newFound(cfg Config, p Player) *Found {
 	cfg.Progress, cfg.Notify = nil, nil
 	cfg.Floors = cfg.floors()
 	return &Found{
-		Config: cfg, What: p.What, Unit: p.Unit, replayFormat: p.replayFormat,
+		Config: cfg, What: p.What, Unit: p.Unit, replayFormat: p.replayFormat, subject: p.subject,
 		Checks: map[string]*report.Check{}, Matrix: map[string]*Cell{},
 	}
 }

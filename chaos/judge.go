@@ -90,6 +90,9 @@ func Judge(ctx context.Context, fleet *redlocktest.Fleet, cfg Config, lock Subje
 			plan.Work)
 	}
 	locker, target := &subjectLocker{Subject: lock, ttl: cfg.TTL}, &procs.Nodes{Fleet: fleet}
+	// An empty name is reserved for this library in reports, and for handwritten histories.
+	lock.Name = cmp.Or(lock.Name, "unnamed")
+	p.subject = lock.Name
 	p.What = "the lock implementation " + lock.Name + " on your own nodes"
 	p.replayFormat = "to replay: pass the Config returned by chaos.Load(%q, cfg) to chaos.Judge"
 	p.Play = func(ctx context.Context, _ *testing.T, p fault.Plan) Outcome {
@@ -98,8 +101,7 @@ func Judge(ctx context.Context, fleet *redlocktest.Fleet, cfg Config, lock Subje
 		s := inProcessStage(p, target, retryingLocker{locker}, func(int) workload.Locker { return locker })
 		s.Keys = func(ctx context.Context) (map[string]stage.Key, error) { return subjectKeys(ctx, fleet) }
 		o := s.Play(ctx)
-		// An empty name is reserved for handwritten histories.
-		o.Header.Lock = cmp.Or(lock.Name, "unnamed")
+		o.Header.Lock = lock.Name
 		o.Header.RoundTrip = lock.RoundTrip
 		if locker.missingUnlock.Load() {
 			o.Err = errors.Join(errNoUnlock, o.Err)

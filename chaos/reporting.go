@@ -25,7 +25,7 @@ func (f *Found) tierReport() report.Tier {
 		Faults: make(map[string]int), DoubleGrants: f.Grants, StaleWrites: f.Stale, Errors: f.Errors,
 		UnclaimedDoubleGrants: f.UnclaimedGrants, UnclaimedStaleWrites: f.UnclaimedStale,
 		WarnedPlans: f.warnings.plans, Warnings: f.warnings.findings, TooManyWarnings: f.hasTooManyWarnings(),
-		InvalidPlans: f.InvalidPlans, InjectionErrors: f.injectionErrors,
+		InvalidPlans: f.InvalidPlans, InjectionErrors: f.injectionErrors, Subject: f.subject, Advice: f.advice,
 	}
 	if plan, err := fault.ParsePlan(f.Config.Plan); f.Config.Plan != "" && err == nil {
 		// Every replay of a plan uses the plan's own seed.

@@ -66,6 +66,8 @@ type Player struct {
 	// replayFormat formats the advice on how to replay a saved plan, with one verb for the path. If it is empty, the
 	// advice is "redlock chaos replay".
 	replayFormat string
+	// subject is the name of the lock implementation that Judge tests. It is empty for this library.
+	subject string
 	// findKinds, if set, computes the Kinds on demand. Computing them may start a server, which must not happen merely
 	// because a program imports this package.
 	findKinds func() []fault.Kind

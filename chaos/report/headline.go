@@ -29,6 +29,17 @@ func (s summary) headline() string {
 
 func (t Tier) missedCoverage() bool { return slices.ContainsFunc(t.Coverage, Floor.missed) }
 
+// Subjects names the other lock implementations that the run has tested. It is empty if there are none.
+func (s summary) Subjects() string {
+	var names []string
+	for _, t := range s.Tiers {
+		if t.Subject != "" && !slices.Contains(names, t.Subject) {
+			names = append(names, t.Subject)
+		}
+	}
+	return strings.Join(names, ", ")
+}
+
 // note explains a circumstance of one tier, and says what to do about it.
 type note struct {
 	Tier string `json:"tier"`
@@ -37,12 +48,15 @@ type note struct {
 	Errors []string `json:"errors,omitempty"`
 }
 
-// notesOn returns the notes on a tier's warnings, unclaimed conflicts, invalid plans and missed coverage.
+// notesOn returns the notes on a tier's advice, warnings, unclaimed conflicts, invalid plans and missed coverage.
 func (s summary) notesOn(t Tier) (notes []note) {
 	add := func(text string, errors ...string) {
 		notes = append(notes, note{Tier: t.Name, Text: text, Errors: errors})
 	}
 	share := func(plans int) string { return fmt.Sprintf("%s of %s", number(plans), count(t.Runs, "plan")) }
+	for _, advice := range t.Advice {
+		add(advice)
+	}
 	if t.TooManyWarnings {
 		add(share(t.WarnedPlans) + " had a minor timing finding. These findings fail the run because they affect " +
 			"more than one plan and more than 1% of all plans.")

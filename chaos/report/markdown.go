@@ -40,9 +40,13 @@ func (s summary) markdown() []byte {
 	if len(s.Skipped) > 0 {
 		blocks = append(blocks, s.skippedParagraph())
 	}
+	tested := "Tested version: " + codeSpan(s.Versions.Library)
+	if s.Subjects() != "" {
+		tested = "Lock under test: " + codeSpan(s.Subjects())
+	}
 	blocks = append(blocks,
 		captionedCode("Repeat the whole run:", s.Command),
-		"Tested version: "+codeSpan(s.Versions.Library)+". See `report.html` for timelines and details.")
+		tested+". See `report.html` for timelines and details.")
 	return joinBlocks(blocks)
 }
 

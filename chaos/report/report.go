@@ -70,7 +70,9 @@ type Tier struct {
 	Name string `json:"name"`
 	// What is a one-line description of the tier.
 	What string `json:"what"`
-	Runs int    `json:"runs"`
+	// Subject is the name of the lock implementation that was tested. It is empty for this library.
+	Subject string `json:"subject,omitempty"`
+	Runs    int    `json:"runs"`
 	// Unit is the unit of Runs, such as "schedules" or "rounds".
 	Unit      string        `json:"unit"`
 	FirstSeed uint64        `json:"first_seed"`
@@ -98,6 +100,9 @@ type Tier struct {
 	// Errors lists the operations that failed in the test environment. If it is not empty, some of the planned testing
 	// did not take place.
 	Errors []string `json:"errors,omitempty"`
+
+	// Advice describes the situation of each directed plan that failed, and what to check in the lock.
+	Advice []string `json:"advice,omitempty"`
 
 	// WarnedPlans counts the plans whose only findings are minor timing findings. It is zero in a strict run, which
 	// reports all findings in Checks.
