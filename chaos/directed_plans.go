@@ -53,19 +53,20 @@ var directedPlans = []directedPlan{
 	},
 	{
 		exposes:   []check.Kind{check.DoubleGrant},
-		situation: "the holder cannot reach a quorum for a TTL, and then calls Unlock",
+		situation: "the holder has time to renew its lock, and then cannot reach a quorum for a TTL",
 		advice: "Check that the holder stops relying on the lock one TTL after the last renewal that a quorum confirmed, " +
-			"that an error does not count as success, and that Unlock compares the value",
+			"that a renewal counts from its request instead of adding to the previous deadline, and that an error does " +
+			"not count as success",
 		needs:    []fault.Kind{fault.Cut},
-		complete: failedRenewalPlan,
+		complete: outageAfterRenewalPlan,
 	},
 	{
 		exposes:   []check.Kind{check.DoubleGrant},
-		situation: "the holder renews its lock, and then cannot reach a quorum for a TTL",
-		advice: "Check that a renewal sets the deadline to one TTL after its request was sent, instead of adding to the " +
-			"previous deadline, and that this deadline applies even while later renewals fail",
+		situation: "the holder cannot reach a quorum for a TTL, and then calls Unlock",
+		advice: "Check that Unlock deletes a key only if it has the caller's unique value. If it does, check that the " +
+			"holder stops relying on the lock one TTL after the last request that a quorum confirmed",
 		needs:    []fault.Kind{fault.Cut},
-		complete: outageAfterRenewalPlan,
+		complete: failedRenewalPlan,
 	},
 	{
 		exposes:   []check.Kind{check.DoubleGrant},
@@ -141,7 +142,8 @@ func failedRenewalPlan(p fault.Plan) fault.Plan {
 }
 
 // outageAfterRenewalPlan is like failedRenewalPlan, but lets the holder renew first, at any interval up to 70. Its keys
-// on the majority expire by 180, whereas a deadline to which a TTL was added lasts until about 205 or later.
+// on the majority expire by 180, whereas a deadline to which a TTL was added lasts until about 205 or later. The
+// holder calls Unlock only at the end, so a wrong release cannot fail this plan and receive advice about renewals.
 func outageAfterRenewalPlan(p fault.Plan) fault.Plan {
 	majority := fault.NewDice(p.Seed, 0).Order(p.Nodes)[:p.Nodes/2+1]
 	p.Clients = 9

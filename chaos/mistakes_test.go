@@ -11,6 +11,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/internal/seeds"
 	"github.com/quorumlock/redlock/chaos/report"
 	"github.com/quorumlock/redlock/internal/test/require"
@@ -192,6 +193,27 @@ func TestJudgeRejectsCommonMistakes(t *testing.T) {
 				t.Errorf("caught in %d of %d runs", caught, caught+missed)
 			}
 		})
+	}
+}
+
+// The timing of the plans must not depend on five nodes, or on a renewal every third of the TTL.
+func TestJudgeExplainsMistakesAtOtherRenewalIntervals(t *testing.T) {
+	slowtest.SkipUnlessEnabled(t)
+	cfg := Config{Seed: *firstSeed, Faults: []fault.Kind{fault.Cut, fault.Reset}}
+	for _, m := range mistakes {
+		if !strings.Contains(strings.ToLower(m.title), "renewal") && m.title != "`DEL` without comparing the value" {
+			continue
+		}
+		for _, renewalsPerTTL := range []float64{2, 5} {
+			t.Run(fmt.Sprintf("%s/%v per TTL", m.title, renewalsPerTTL), func(t *testing.T) {
+				open := handwrittenWith(func(h *handwritten) {
+					h.watchdog = untilUnlock
+					h.renewalsPerTTL = renewalsPerTTL
+					m.introduce(h)
+				})
+				require.ErrorContains(t, judgeOnNodes(t, 3, cfg, open, m.explanation).Err(), m.explanation)
+			})
+		}
 	}
 }
 
