@@ -20,15 +20,16 @@ type junitCounts struct {
 	Tests    int `xml:"tests,attr"`
 	Failures int `xml:"failures,attr"`
 	Errors   int `xml:"errors,attr"`
-	Skipped  int `xml:"skipped,attr"`
 }
 
 type junitSuite struct {
 	Name string `xml:"name,attr"`
 	junitCounts
-	Time   string      `xml:"time,attr"`
-	Cases  []junitCase `xml:"testcase"`
-	Output string      `xml:"system-out,omitempty"`
+	// The xUnit plugin of Jenkins rejects a report that has this attribute on its root element.
+	Skipped int         `xml:"skipped,attr"`
+	Time    string      `xml:"time,attr"`
+	Cases   []junitCase `xml:"testcase"`
+	Output  string      `xml:"system-out,omitempty"`
 }
 
 type junitCase struct {
@@ -120,6 +121,9 @@ func (r *junitReport) add(suiteName string, c junitCase) {
 	suite.Cases = append(suite.Cases, c)
 	suite.count(c)
 	r.count(c)
+	if c.Skipped != nil {
+		suite.Skipped++
+	}
 }
 
 func (n *junitCounts) count(c junitCase) {
@@ -129,8 +133,6 @@ func (n *junitCounts) count(c junitCase) {
 		n.Failures++
 	case c.Error != nil:
 		n.Errors++
-	case c.Skipped != nil:
-		n.Skipped++
 	}
 }
 

@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<testsuites name="redlock chaos" tests="8" failures="1" errors="0" skipped="2" time="0.000">
+<testsuites name="redlock chaos" tests="8" failures="1" errors="0" time="0.000">
   <testsuite name="chaos.sim" tests="2" failures="0" errors="0" skipped="0" time="0.000">
     <testcase classname="chaos.sim" name="tokens (fencing)"></testcase>
     <testcase classname="chaos.sim" name="passed with 1 warning">
