@@ -27,33 +27,48 @@ func checkHistory(file io.Reader, timeout time.Duration) (verdict, string) {
 		return undecided, err.Error()
 	}
 	// Mutual exclusion is checked first, so that bad tokens are never reported as two holders.
-	if v, reason := h.check(exclusion, twoHolders, timeout); v != accepted {
+	if v, reason := h.check(exclusion, grantAtReturn, twoHolders, timeout); v != accepted {
 		return v, reason
 	}
 	if !h.hasTokens {
 		return accepted, fmt.Sprintf("%d acquisitions satisfy mutual exclusion; fencing is disabled in this history", h.grants())
 	}
-	if v, reason := h.check(fencedExclusion, badTokens, timeout); v != accepted {
+	if v, reason := h.check(fencedExclusion, grantInTokenOrder, badTokens, timeout); v != accepted {
 		return v, reason
 	}
 	return accepted, fmt.Sprintf("%d acquisitions satisfy mutual exclusion, and their fencing tokens increase", h.grants())
 }
 
 // check asks Porcupine whether the holds of each name are linearizable under a rule.
-func (h *history) check(mayGrant rule, ifBroken verdict, timeout time.Duration) (v verdict, reason string) {
+func (h *history) check(mayGrant rule, narrow narrowing, ifBroken verdict, timeout time.Duration) (v verdict, reason string) {
 	v = accepted
 	for _, name := range slices.Sorted(maps.Keys(h.holdsByName)) {
-		result, info := porcupine.CheckOperationsVerbose(model(mayGrant), operations(h.holdsByName[name]), timeout)
+		holds := h.holdsByName[name]
+		narrow(holds)
+		result, explanation := checkInPieces(holds, mayGrant, timeout)
 		switch result {
 		case porcupine.Ok:
 		case porcupine.Illegal:
-			return ifBroken, fmt.Sprintf("%q: %s", name, explain(h.holdsByName[name], info))
+			return ifBroken, fmt.Sprintf("%q: %s", name, explanation)
 		default: // A later name may still show a violation.
 			v = undecided
 			reason = fmt.Sprintf("%q: Porcupine did not finish within %v; increase -timeout", name, timeout)
 		}
 	}
 	return v, reason
+}
+
+// checkInPieces checks the narrowed holds of one name, and stops at the first piece that Porcupine does not accept.
+func checkInPieces(holds []hold, mayGrant rule, timeout time.Duration) (result porcupine.CheckResult, explanation string) {
+	var state lock
+	for piece := range pieces(operations(holds)) {
+		result, info := porcupine.CheckOperationsVerbose(model(state, mayGrant), piece, timeout)
+		if result != porcupine.Ok {
+			return result, explain(piece, info)
+		}
+		state = state.afterAll(piece)
+	}
+	return porcupine.Ok, ""
 }
 
 func (h *history) grants() (count int) {
@@ -63,8 +78,8 @@ func (h *history) grants() (count int) {
 	return count
 }
 
-// explain names the earliest grant that is missing from the longest legal order. No verdict depends on it.
-func explain(holds []hold, info porcupine.LinearizationInfo) string {
+// explain names the earliest grant that is missing from the longest legal order of a piece. No verdict depends on it.
+func explain(piece []porcupine.Operation, info porcupine.LinearizationInfo) string {
 	var longest []porcupine.Operation
 	for _, order := range info.PartialLinearizationsOperations()[0] {
 		if len(order) > len(longest) {
@@ -78,9 +93,10 @@ func explain(holds []hold, info porcupine.LinearizationInfo) string {
 		}
 	}
 	var first *hold
-	for _, h := range holds {
-		if !placed[h] && (first == nil || h.returned < first.returned) {
-			first = &h
+	for _, op := range piece {
+		g, isGrant := op.Input.(grant)
+		if isGrant && !placed[g.hold] && (first == nil || g.returned < first.returned) {
+			first = &g.hold
 		}
 	}
 	if first == nil {

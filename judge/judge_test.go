@@ -111,8 +111,8 @@ func TestInvalidHistoriesAreUndecided(t *testing.T) {
 // arguments of writer and reader are the call time, grant time, end time and token of a hold.
 func TestCommand(t *testing.T) {
 	good := fenced(writer(1, 2, 3, 1))
-	// To reject this history, Porcupine would have to try every subset of the readers.
-	endless := fenced(strings.Repeat(reader(1, 2, 9, 1), 64), writer(3, 4, 5, 2))
+	// To reject this history, Porcupine would have to try every subset of the readers, which share a moment with the writer.
+	endless := fenced(strings.Repeat(reader(1, 2, 9, 1), 64), writer(1, 2, 5, 2))
 	for _, c := range []struct {
 		args, history string
 		status        int

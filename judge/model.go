@@ -15,6 +15,8 @@ type hold struct {
 	called   time.Duration // The client asked for the lock.
 	returned time.Duration // The client got the lock, and began to rely on it.
 	ended    time.Duration // The client called Unlock, learnt of a loss or died, or else the lock expired.
+
+	granted time.Duration // The grant takes effect. This is never before called or after returned: see pieces.go.
 }
 
 // wasReliedOn is false if the lock had already expired or been lost when its call returned.
@@ -28,13 +30,13 @@ type (
 
 // operations turns the holds of one name into the operations that Porcupine has to put in order.
 //
-// A grant takes effect at some moment during its call. An unlock or an expiry frees the lock at the moment when its
-// holder stops relying on it. The servers may free it later, but that only delays the next grant.
+// An unlock or an expiry frees the lock at the moment when its holder stops relying on it. The servers may free it
+// later, but that only delays the next grant.
 // Porcupine lets operations at the same moment take either order, so a hold may begin just as another ends.
 func operations(holds []hold) []porcupine.Operation {
-	var ops []porcupine.Operation
+	ops := make([]porcupine.Operation, 0, 2*len(holds))
 	for _, h := range holds {
-		ops = append(ops, porcupine.Operation{Input: grant{h}, Call: int64(h.called), Return: int64(h.returned)})
+		ops = append(ops, porcupine.Operation{Input: grant{h}, Call: int64(h.granted), Return: int64(h.granted)})
 		if h.wasReliedOn() {
 			ops = append(ops, porcupine.Operation{Input: end{h}, Call: int64(h.ended), Return: int64(h.ended)})
 		}
@@ -43,10 +45,13 @@ func operations(holds []hold) []porcupine.Operation {
 }
 
 // A lock is the state of one name. Its zero value is free.
+//
+// The state must depend only on which operations have taken effect, and not on their order. Otherwise a piece of a
+// history could end in several states, and the next piece would have to be checked from each of them.
 type lock struct {
 	writers      int
 	readers      int
-	writerToken  uint64 // This is the token of the latest writer.
+	writerToken  uint64 // This is the largest token of a writer.
 	largestToken uint64 // Readers count here too.
 }
 
@@ -76,7 +81,7 @@ func fencedExclusion(l lock, h hold) bool {
 func (l lock) afterGrant(h hold) lock {
 	l.largestToken = max(l.largestToken, h.token)
 	if !h.shared {
-		l.writerToken = h.token
+		l.writerToken = max(l.writerToken, h.token)
 	}
 	switch {
 	case !h.wasReliedOn(): // The hold consumes its token, but blocks no other client.
@@ -97,10 +102,10 @@ func (l lock) afterEnd(h hold) lock {
 	return l
 }
 
-// model is the sequential specification of a lock that grants by the given rule.
-func model(mayGrant rule) porcupine.Model {
+// model is the sequential specification of a lock that starts in the given state and grants by the given rule.
+func model(start lock, mayGrant rule) porcupine.Model {
 	return porcupine.Model{
-		Init: func() any { return lock{} },
+		Init: func() any { return start },
 		Step: func(state, input, _ any) (bool, any) {
 			l := state.(lock)
 			if g, isGrant := input.(grant); isGrant {
@@ -109,4 +114,17 @@ func model(mayGrant rule) porcupine.Model {
 			return true, l.afterEnd(input.(end).hold)
 		},
 	}
+}
+
+// afterAll returns the state after the operations, which may be in any order.
+func (l lock) afterAll(ops []porcupine.Operation) lock {
+	for _, op := range ops {
+		switch input := op.Input.(type) {
+		case grant:
+			l = l.afterGrant(input.hold)
+		case end:
+			l = l.afterEnd(input.hold)
+		}
+	}
+	return l
 }
