@@ -187,7 +187,6 @@ var waitingSchedules = schedules{
 		waitForTimeout()
 		f.Go(func() { d.WithTimeout(4 * ttl).MustLock(plain).Unlock() })
 		first.Unlock()
-		f.Background.Wait() // Two concurrent calls of Unlock on one hold would stop the bubble's clock.
 	},
 	// A waiter must not poll so often that it exceeds the limit on server load.
 	"fast looks": func(f *fixture) {

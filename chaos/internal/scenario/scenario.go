@@ -9,6 +9,7 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorumlock/redlock/chaos/fault"
@@ -146,7 +147,7 @@ func (a Actor) AttemptLock(how workload.How) *Hold {
 	if lock == nil {
 		return nil
 	}
-	h := &Hold{Held: lock, Record: r, actor: a}
+	h := &Hold{Held: lock, Record: r, actor: a, ended: make(chan struct{})}
 	a.scenario.mu.Lock()
 	defer a.scenario.mu.Unlock()
 	a.scenario.holds = append(a.scenario.holds, h)
@@ -180,17 +181,29 @@ func (a Actor) AssertCanLockWithin(how workload.How, bound time.Duration) {
 
 // Hold is a lock that an actor has acquired.
 type Hold struct {
-	Held    workload.Held
-	Record  history.Record
-	actor   Actor
-	endOnce sync.Once
+	Held     workload.Held
+	Record   history.Record
+	actor    Actor
+	isEnding atomic.Bool
+	ended    chan struct{}
+}
+
+// endOnce calls end if this is the first call, and otherwise waits until the first call has finished. A sync.Once would
+// wait on a mutex, which stops the clock of a synctest bubble, so that an end that sleeps would never finish.
+func (h *Hold) endOnce(end func()) {
+	if h.isEnding.Swap(true) {
+		<-h.ended
+		return
+	}
+	defer close(h.ended)
+	end()
 }
 
 // Unlock releases the lock, unless h is nil or Unlock or Crash was already called. It sleeps first, because in
 // simulated time the hold could otherwise have a length of zero.
 func (h *Hold) Unlock() {
 	if h != nil {
-		h.endOnce.Do(func() {
+		h.endOnce(func() {
 			time.Sleep(10 * time.Millisecond)
 			h.actor.Free(h.Held, h.Record)
 		})
@@ -199,7 +212,7 @@ func (h *Hold) Unlock() {
 
 // Crash records that the holder has died.
 func (h *Hold) Crash() {
-	h.endOnce.Do(func() {
+	h.endOnce(func() {
 		log := h.actor.Log
 		h.Record.End = log.Now()
 		h.Record.Until = log.At(h.Held.Until())
