@@ -1,6 +1,7 @@
 package controls
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -11,6 +12,7 @@ import (
 	"runtime"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/quorumlock/redlock/chaos/internal/child"
 	"github.com/quorumlock/redlock/chaos/report"
@@ -22,6 +24,13 @@ const (
 	// Mark is the prefix of the result in the output of package probe. It is followed by a JSON-encoded report.Control.
 	Mark = "control: "
 )
+
+// defaultTimeLimit limits each run of the probe, not including its build. It only has to end a hang, so it is long
+// enough for a busy machine.
+const defaultTimeLimit = 2 * time.Minute
+
+// timeoutPanic begins the message that a test binary prints, before the stacks of all goroutines, when it times out.
+const timeoutPanic = "panic: test timed out"
 
 // ErrNotHere is returned when the controls cannot run because this module's source code or the go command is
 // unavailable.
@@ -61,9 +70,13 @@ type probe struct {
 	// customControls, if set, are compiled in instead of those of All. The build is then optimized, because the
 	// random search for each of them can take minutes.
 	customControls []Control
+	// customTimeLimit, if set, replaces defaultTimeLimit.
+	customTimeLimit time.Duration
 }
 
 func (p probe) binary() string { return filepath.Join(p.dir, "probe.test") }
+
+func (p probe) timeLimit() time.Duration { return cmp.Or(p.customTimeLimit, defaultTimeLimit) }
 
 // command returns a command that is killed together with its child processes when ctx is cancelled. Killed processes
 // cannot remove their temporary files, so TMPDIR points to p.dir, which the caller removes.
@@ -107,6 +120,7 @@ func (p probe) build(ctx context.Context) error {
 }
 
 // testControl runs the schedule of a control with that control active. If search is true, it also tries random plans.
+// A control that exceeds the time limit is not caught, whatever it has found until then.
 func (p probe) testControl(ctx context.Context, c Control, search bool) report.Control {
 	r := report.Control{Name: c.Name, Changed: c.Change(), Directed: &report.Detection{Seeds: 1}}
 	if _, err := c.editedFiles(p.module); err != nil {
@@ -114,6 +128,11 @@ func (p probe) testControl(ctx context.Context, c Control, search bool) report.C
 		return r
 	}
 	out, err := p.run(ctx, c.Name, "TestControl", fmt.Sprintf("-test.short=%t", !search))
+	if err != nil && strings.Contains(out, timeoutPanic) {
+		// The output is not shortened, because any of the goroutines may be the cause.
+		r.Evidence = fmt.Sprintf("control %q did not finish within %v; the stacks show where it hung:\n%s", c.Name, p.timeLimit(), out)
+		return r
+	}
 	if err == nil {
 		_, resultJSON, _ := strings.Cut(out, Mark)
 		err = json.NewDecoder(strings.NewReader(resultJSON)).Decode(&r)
@@ -125,11 +144,22 @@ func (p probe) testControl(ctx context.Context, c Control, search bool) report.C
 }
 
 // run runs the matching tests of package probe with the named control active, or with none if control is
-// empty.
+// empty. No process that the tests start is left running.
 func (p probe) run(ctx context.Context, control, tests string, flags ...string) (out string, err error) {
-	cmd := p.command(ctx, p.binary(), append([]string{"-test.run=^" + tests + "$", "-test.timeout=2m"}, flags...)...)
+	// The probe enforces the limit itself, so that it prints its stacks, and so that it ends even if this process dies.
+	// The context only ends a probe that hangs before it has started its timer.
+	ctx, cancel := context.WithTimeout(ctx, p.timeLimit()+time.Minute)
+	defer cancel()
+	args := []string{"-test.run=^" + tests + "$", "-test.timeout=" + p.timeLimit().String()}
+	cmd := p.command(ctx, p.binary(), append(args, flags...)...)
 	cmd.Dir = p.dir
 	cmd.Env = append(cmd.Env, Env+"="+control, "GOGC=400")
+	cmd.WaitDelay = 5 * time.Second // A process that outlives the probe may keep its output open.
 	text, err := cmd.CombinedOutput()
+	if err != nil && cmd.Process != nil {
+		// A probe that panics cannot stop its servers, and only Linux kills them with their parent. Cancel kills the
+		// process group, and fails if the group is empty.
+		_ = cmd.Cancel()
+	}
 	return string(text), err
 }
