@@ -103,3 +103,14 @@ func TestRunNeedsSourceAndGoCommand(t *testing.T) {
 		t.Errorf("without go: %v, %v", r, err)
 	}
 }
+
+func TestOnlyIdleStacksAreRemoved(t *testing.T) {
+	const (
+		idle     = "goroutine 1 [select (durable), synctest bubble 1]:\nnet.(*pipe).read()\n\n"
+		blocked  = "goroutine 2 [sync.Mutex.Lock, synctest bubble 1]:\nsync.(*Once).Do()\n\n"
+		schedule = "goroutine 3 [sleep (durable), synctest bubble 1]:\ngithub.com/quorumlock/redlock/chaos/internal/scenario.f()\n"
+	)
+	if got := withoutIdleStacks(idle + blocked + schedule); got != blocked+schedule {
+		t.Errorf("got %q, want %q", got, blocked+schedule)
+	}
+}

@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -129,8 +130,8 @@ func (p probe) testControl(ctx context.Context, c Control, search bool) report.C
 	}
 	out, err := p.run(ctx, c.Name, "TestControl", fmt.Sprintf("-test.short=%t", !search))
 	if err != nil && strings.Contains(out, timeoutPanic) {
-		// The output is not shortened, because any of the goroutines may be the cause.
-		r.Evidence = fmt.Sprintf("control %q did not finish within %v; the stacks show where it hung:\n%s", c.Name, p.timeLimit(), out)
+		stacks := withoutIdleStacks(out)
+		r.Evidence = fmt.Sprintf("control %q did not finish within %v; the stacks show where it hung:\n%s", c.Name, p.timeLimit(), stacks)
 		return r
 	}
 	if err == nil {
@@ -141,6 +142,16 @@ func (p probe) testControl(ctx context.Context, c Control, search bool) report.C
 		r.Evidence = fmt.Sprintf("probe: %v\n%.4000s", err, out)
 	}
 	return r
+}
+
+// withoutIdleStacks removes the goroutines that only wait in a synctest bubble and run no code of the chaos suite.
+// The nodes and their connections have hundreds of them, which would bury the goroutine that hung.
+func withoutIdleStacks(dump string) string {
+	stacks := strings.Split(dump, "\n\n")
+	stacks = slices.DeleteFunc(stacks, func(stack string) bool {
+		return strings.Contains(stack, "(durable)") && !strings.Contains(stack, "/redlock/chaos/")
+	})
+	return strings.Join(stacks, "\n\n")
 }
 
 // run runs the matching tests of package probe with the named control active, or with none if control is
