@@ -78,9 +78,10 @@ var directedPlans = []directedPlan{
 	{
 		exposes:   []check.Kind{check.Stuck},
 		situation: "the holder's release is lost",
-		advice:    "Check that the key expires after the TTL, and that neither failed attempts nor renewals after Unlock extend it",
-		needs:     []fault.Kind{fault.Cut},
-		complete:  lostReleasePlan,
+		advice: "Check that the key expires after the TTL, also once it has been renewed, and that neither failed attempts " +
+			"nor renewals after Unlock extend it",
+		needs:    []fault.Kind{fault.Cut},
+		complete: lostReleasePlan,
 	},
 	{
 		exposes:   []check.Kind{check.Stuck},
@@ -190,12 +191,12 @@ func slowUnlockPlan(p fault.Plan) fault.Plan {
 }
 
 // lostReleasePlan partitions all nodes before the holder calls Unlock. The recovery phase has to wait for the key to
-// expire. The partition ends before 55, so that a watchdog that outlives Unlock can renew the key, even if it runs only
-// once per half TTL.
+// expire. A watchdog with an interval of up to 60 renews the key before the partition, so the expiry that it sets is
+// tested. The partition is short, so that a watchdog that outlives Unlock can renew the key afterwards.
 func lostReleasePlan(p fault.Plan) fault.Plan {
-	p.Hold = percent(p, 13)
-	p.Patience = percent(p, 25) // The release times out during the partition.
-	return withOutage(p, firstNodes(p.Nodes), 15, 51)
+	p.Hold = percent(p, 66)
+	p.Patience = percent(p, 22) // The release times out during the partition.
+	return withOutage(p, firstNodes(p.Nodes), 68, 100)
 }
 
 // interruptedAcquisitionPlan lets the nodes execute the holder's first command, but drops the reply and any rollback.

@@ -38,9 +38,11 @@ const (
 type handwritten struct {
 	nodes []redis.UniversalClient
 	// Each of these operations is a list of scripts, which are sent to a node one at a time until one fails.
-	acquire, rollBack, release []string
-	newValue                   func() string
-	isAcquired, isRenewed      func(votes) bool
+	acquire, rollBack, release, extend []string
+	// loaded is a script that was loaded once, and is run only by its hash.
+	loaded                string
+	newValue              func() string
+	isAcquired, isRenewed func(votes) bool
 	// countsFromReply measures the validity from the end of the acquisition instead of its start.
 	countsFromReply bool
 	// unlocksWithTakeContext sends the release with the context of Take instead of the context of Unlock.
@@ -95,6 +97,7 @@ func newHandwritten(nodes []redis.UniversalClient) *handwritten {
 		acquire:    []string{restartGuard + setIfFree},
 		rollBack:   []string{deleteIfOwner},
 		release:    []string{deleteIfOwner},
+		extend:     []string{extendIfOwner},
 		newValue:   rand.Text,
 		isAcquired: votes.hasMajority,
 		isRenewed:  votes.hasMajority,
@@ -171,7 +174,7 @@ func (h *handwritten) renew(ctx context.Context, c claim, until time.Time, lost 
 		if ctx.Err() != nil || !began.Before(until) {
 			return
 		}
-		if h.isRenewed(h.ask(ctx, []string{extendIfOwner}, c)) && expiry.Stop() {
+		if h.isRenewed(h.ask(ctx, h.extend, c)) && expiry.Stop() {
 			if h.addsToDeadline {
 				began = until
 			}
@@ -187,7 +190,7 @@ func (h *handwritten) ask(ctx context.Context, scripts []string, c claim) (v vot
 	defer cancel()
 	answers := make(chan *redis.Cmd, len(h.nodes))
 	for _, node := range h.nodes {
-		go func() { answers <- runUntilFailure(ctx, node, scripts, c) }()
+		go func() { answers <- h.runUntilFailure(ctx, node, scripts, c) }()
 	}
 	for range h.nodes {
 		switch answer, err := (<-answers).Int64(); {
@@ -204,10 +207,14 @@ func (h *handwritten) ask(ctx context.Context, scripts []string, c claim) (v vot
 }
 
 // runUntilFailure returns the reply to the last script that it has run.
-func runUntilFailure(ctx context.Context, node redis.UniversalClient, scripts []string, c claim) *redis.Cmd {
+func (h *handwritten) runUntilFailure(ctx context.Context, node redis.UniversalClient, scripts []string, c claim) *redis.Cmd {
 	reply := redis.NewCmdResult(int64(1), nil)
 	for _, script := range scripts {
-		reply = node.Eval(ctx, script, []string{c.name}, c.value, c.ttl.Milliseconds(), c.token)
+		run := redis.NewScript(script).Eval
+		if script == h.loaded {
+			run = redis.NewScript(script).EvalSha
+		}
+		reply = run(ctx, node, []string{c.name}, c.value, c.ttl.Milliseconds(), c.token)
 		if reply.Val() != int64(1) {
 			break
 		}

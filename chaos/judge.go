@@ -42,7 +42,7 @@ type Taken struct {
 	Lost <-chan struct{}
 	// Until returns the lock's current expiry time, which applies even if Lost has not been closed. If Until is nil,
 	// the lock is considered valid until Lost is closed. If both are nil, it is considered valid for one TTL after Take
-	// was called.
+	// was called. A client stops using the lock when it expires, even if Until later returns a new time.
 	Until func() time.Time
 	// Token is the fencing token, if Subject.Tokens is set.
 	Token uint64
@@ -110,6 +110,9 @@ func Judge(ctx context.Context, fleet *redlocktest.Fleet, cfg Config, lock Subje
 	}
 	if cfg.Runs == 0 && cfg.Duration == 0 && cfg.Floors.None() {
 		p.Plan = firstHalfOf(p.Plan)
+		if slices.Contains(cfg.Chosen(p.Kinds), fault.ScriptFlush) {
+			p.Plan = endingWithScriptFlush(p.Plan)
+		}
 	}
 	found := runUntilCovered(ctx, nil, cfg, p)
 	if cfg.Plan == "" {
@@ -143,6 +146,15 @@ func firstHalfOf(generate func(uint64, Config) fault.Plan) func(uint64, Config) 
 		p.Duration /= 2
 		p.Faults = slices.DeleteFunc(p.Faults, func(f fault.Fault) bool { return f.At >= p.Duration-p.TTL })
 		return p
+	}
+}
+
+// endingWithScriptFlush returns a generator of plans that finally flush the scripts of all nodes. A default run has a
+// single random plan, which would often leave a lock's handling of NOSCRIPT untested.
+func endingWithScriptFlush(generate func(uint64, Config) fault.Plan) func(uint64, Config) fault.Plan {
+	return func(seed uint64, cfg Config) fault.Plan {
+		p := generate(seed, cfg)
+		return fault.With(p, fault.Fault{Kind: fault.ScriptFlush, Nodes: firstNodes(p.Nodes), At: p.Duration - p.TTL})
 	}
 }
 

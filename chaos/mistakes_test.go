@@ -45,6 +45,12 @@ var mistakes = []mistake{
 	{"All holders use the same value", "unique value", func(h *handwritten) {
 		h.newValue = func() string { return "locked" }
 	}},
+	{"A script is not loaded again after `NOSCRIPT`", "could not be acquired", func(h *handwritten) {
+		h.loaded = h.acquire[0]
+		for _, node := range h.nodes {
+			node.ScriptLoad(context.Background(), h.loaded)
+		}
+	}},
 	{"The key has no TTL", "expires after the TTL", func(h *handwritten) {
 		h.acquire = []string{restartGuard + `return redis.call('SETNX', KEYS[1], ARGV[1])`}
 	}},
@@ -97,6 +103,10 @@ var mistakes = []mistake{
 	}},
 	{"Renewal continues after `Unlock`", "renewals after Unlock", func(h *handwritten) {
 		h.watchdog = untilRefused
+	}},
+	{"A renewal passes milliseconds to `EXPIRE`", "once it has been renewed", func(h *handwritten) {
+		h.watchdog = untilUnlock
+		h.extend = []string{strings.Replace(extendIfOwner, "PEXPIRE", "EXPIRE", 1)}
 	}},
 	{"A renewal adds the TTL to the previous deadline", "instead of adding", func(h *handwritten) {
 		h.watchdog = untilUnlock
