@@ -59,10 +59,24 @@ func (h *history) check(mayGrant rule, narrow narrowing, ifBroken verdict, timeo
 }
 
 // checkInPieces checks the narrowed holds of one name, and stops at the first piece that Porcupine does not accept.
+// The pieces share the timeout. A piece of one operation has only one order and does not count against the timeout, so
+// that a history is not undecided merely because it is long.
 func checkInPieces(holds []hold, mayGrant rule, timeout time.Duration) (result porcupine.CheckResult, explanation string) {
 	var state lock
+	remaining := timeout
 	for piece := range pieces(operations(holds)) {
-		result, info := porcupine.CheckOperationsVerbose(model(state, mayGrant), piece, timeout)
+		var limit time.Duration // Porcupine treats zero as no limit.
+		if len(piece) > 1 {
+			if remaining <= 0 {
+				return porcupine.Unknown, ""
+			}
+			limit = remaining
+		}
+		began := time.Now()
+		result, info := porcupine.CheckEventsVerbose(model(state, mayGrant), events(piece), limit)
+		if limit > 0 {
+			remaining -= time.Since(began)
+		}
 		if result != porcupine.Ok {
 			return result, explain(piece, info)
 		}

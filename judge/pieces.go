@@ -14,11 +14,10 @@ import (
 // cut only where no call is open, and a contended lock may never reach such a point. Each grant is therefore narrowed
 // from its whole call to the latest moment at which it can take effect.
 //
-// Narrowing cannot hide a violation, because the moment lies within the call. It cannot create a violation either,
-// because a legal order stays legal if grants are delayed but conflicting grants keep their order: a delay only
-// shortens a hold.
+// Narrowing cannot hide a violation, because the moment lies within the call. It cannot create a violation either.
+// Delaying a grant only shortens its hold, so a legal order stays legal as long as conflicting grants keep their order.
 
-// A narrowing sets the field granted in the holds of one name. It may reorder them.
+// A narrowing sets hold.granted for each hold of one lock. It may reorder the slice.
 type narrowing func([]hold)
 
 // grantAtReturn is the narrowing for the rule exclusion. It keeps conflicting holds in order, because the earlier hold
@@ -54,8 +53,8 @@ func grantInTokenOrder(holds []hold) {
 	}
 }
 
-// pieces sorts narrowed operations by time, and yields those of each moment together. No call is open between two
-// pieces, so every order of the whole history consists of an order of each piece.
+// pieces sorts narrowed operations by time, and yields one piece for each moment. No call is open between two
+// pieces, so an operation can change places only with others in the same piece.
 func pieces(ops []porcupine.Operation) iter.Seq[[]porcupine.Operation] {
 	slices.SortFunc(ops, func(a, b porcupine.Operation) int { return cmp.Compare(a.Call, b.Call) })
 	return func(yield func([]porcupine.Operation) bool) {
@@ -70,4 +69,27 @@ func pieces(ops []porcupine.Operation) iter.Seq[[]porcupine.Operation] {
 			rest = rest[size:]
 		}
 	}
+}
+
+// events presents the operations of a piece to Porcupine as concurrent calls. Porcupine tries calls in the given order,
+// so ends come first and grants follow by token. That order is legal if any order is. No verdict depends on it, but a
+// search that starts with another order can take exponential time.
+func events(piece []porcupine.Operation) []porcupine.Event {
+	all := make([]porcupine.Event, 0, 2*len(piece))
+	for id, op := range piece {
+		all = append(all, porcupine.Event{Kind: porcupine.CallEvent, Value: op.Input, Id: id})
+	}
+	slices.SortFunc(all, func(a, b porcupine.Event) int { return cmp.Compare(tokenOrZero(a), tokenOrZero(b)) })
+	for id := range piece {
+		all = append(all, porcupine.Event{Kind: porcupine.ReturnEvent, Id: id})
+	}
+	return all
+}
+
+// tokenOrZero returns the token of a grant, or 0 for an end. Valid tokens are positive.
+func tokenOrZero(call porcupine.Event) uint64 {
+	if g, isGrant := call.Value.(grant); isGrant {
+		return g.token
+	}
+	return 0
 }

@@ -5,6 +5,8 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/anishathalye/porcupine"
 
@@ -111,4 +113,40 @@ func TestMemoryGrowsLinearlyUnderContention(t *testing.T) {
 	if long > 15*short {
 		t.Errorf("%d bytes for 1,000 acquisitions, but %d for 10,000", short, long)
 	}
+}
+
+// Calls that return late, after their locks have expired, are all narrowed to the moment of the next grant. Only one
+// order of that piece is legal, and a search that starts with another order takes exponential time.
+func TestManyGrantsNarrowedToOneMoment(t *testing.T) {
+	const late = 60
+	var records []string
+	for i := 1; i <= late; i++ {
+		records = append(records, writer(10*i, 2000+i, 2000+i, i, lostWithExpiry(10*i+5)))
+	}
+	records = append(records, writer(1000, 1001, 1002, late+1))
+	if got, reason := checkHistory(strings.NewReader(fenced(records...)), 3*time.Second); got != accepted {
+		t.Errorf("got %q (%s), want %q", got, reason, accepted)
+	}
+}
+
+// The pieces of one lock share the timeout. Otherwise the time limit would grow with the length of the history.
+func TestPiecesShareTheTimeout(t *testing.T) {
+	var holds []hold
+	for i := range 100 {
+		now := time.Duration(10 * i)
+		h := hold{shared: true, called: now, returned: now, granted: now, ended: now + 1}
+		holds = append(holds, h, h)
+	}
+	slowRule := func(lock, hold) bool {
+		time.Sleep(time.Second)
+		return true
+	}
+	synctest.Test(t, func(t *testing.T) {
+		const timeout = 4500 * time.Millisecond
+		began := time.Now()
+		result, _ := checkInPieces(holds, slowRule, timeout)
+		if took := time.Since(began); result != porcupine.Unknown || took > timeout+time.Second {
+			t.Errorf("got %v after %v, want %v after about %v", result, took, porcupine.Unknown, timeout)
+		}
+	})
 }
