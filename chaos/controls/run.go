@@ -26,8 +26,8 @@ const (
 	Mark = "control: "
 )
 
-// defaultTimeLimit limits each run of the probe, not including its build. It only has to end a hang, so it is long
-// enough for a busy machine.
+// defaultTimeLimit limits each run of the probe, excluding its build. It is meant to catch only hangs, so it leaves
+// plenty of time for a busy machine.
 const defaultTimeLimit = 2 * time.Minute
 
 // timeoutPanic begins the message that a test binary prints, before the stacks of all goroutines, when it times out.
@@ -155,7 +155,7 @@ func withoutIdleStacks(dump string) string {
 }
 
 // run runs the matching tests of package probe with the named control active, or with none if control is
-// empty. No process that the tests start is left running.
+// empty. On Unix, the processes that a failed probe has started are killed.
 func (p probe) run(ctx context.Context, control, tests string, flags ...string) (out string, err error) {
 	// The probe enforces the limit itself, so that it prints its stacks, and so that it ends even if this process dies.
 	// The context only ends a probe that hangs before it has started its timer.
@@ -168,8 +168,8 @@ func (p probe) run(ctx context.Context, control, tests string, flags ...string) 
 	cmd.WaitDelay = 5 * time.Second // A process that outlives the probe may keep its output open.
 	text, err := cmd.CombinedOutput()
 	if err != nil && cmd.Process != nil {
-		// A probe that panics cannot stop its servers, and only Linux kills them with their parent. Cancel kills the
-		// process group, and fails if the group is empty.
+		// A probe that panics cannot stop its servers. Linux kills them when the probe exits. On other Unix systems
+		// they are in the probe's process group, which Cancel kills. Cancel fails if the group is already empty.
 		_ = cmd.Cancel()
 	}
 	return string(text), err

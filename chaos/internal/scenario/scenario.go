@@ -188,8 +188,8 @@ type Hold struct {
 	ended    chan struct{}
 }
 
-// endOnce calls end if this is the first call, and otherwise waits until the first call has finished. A sync.Once would
-// wait on a mutex, which stops the clock of a synctest bubble, so that an end that sleeps would never finish.
+// endOnce calls end if this is the first call, and otherwise waits until the first call has finished. It does not use
+// sync.Once, because waiting on a mutex stops the clock of a synctest bubble. A sleep in end would then never return.
 func (h *Hold) endOnce(end func()) {
 	if h.isEnding.Swap(true) {
 		<-h.ended
