@@ -74,6 +74,8 @@ func whyInvalid(r history.Record) string {
 		return "missing name"
 	case r.Call < 0, r.Return != 0 && r.Return < r.Call:
 		return "call time is negative or after the return time"
+	case r.Opened != 0 && (r.Opened < r.Call || r.Opened > grantTime(r)):
+		return "opening time is outside the call"
 	case r.Failed != 0 && (r.Kind != history.Try || r.Failed < r.Call || r.Failed > r.Return):
 		return "failure time is outside a failed call"
 	case r.Kind == history.Hold && r.End < r.Return:

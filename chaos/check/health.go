@@ -58,12 +58,14 @@ type health struct {
 	commonMajority []interval
 	// majorityByProcess has the times with a majority for each process that has faults of its own.
 	majorityByProcess map[int][]interval
-	// absent has, for each process, the times at which it cannot block other clients: it has no majority, its keys on the
-	// nodes that it cannot reach have expired, and those nodes give every other client a majority.
+	// absent has, for each process, the times at which it cannot block other clients. The nodes that it cannot reach form
+	// a healthy majority, and its keys there have expired.
 	absent map[int][]interval
 
 	// noClientFault lists the times when no fault of a client has any effect.
 	noClientFault []interval
+	// slowOpening lists the times when a node is slow, or may have to copy long locks.
+	slowOpening []interval
 }
 
 // whilePresent returns the parts of s in which the calls of a client may block other calls.
@@ -93,11 +95,14 @@ func (r run) health(t timing, work *budget) health {
 	disturbed := slices.Concat(common...)
 	var clientFaults []interval
 	var partitions []history.Record
-	// ofAnyClient has the outages that only some clients notice, and that leave them a majority.
+	// ofAnyClient has the outages of each node that any client with a majority may see.
 	ofAnyClient := make(outages, len(common))
 	for rec, f := range r.faults {
 		whole := interval{rec.Call, r.recoveredBy(rec, f.Kind)}
 		disturbed = append(disturbed, whole)
+		if f.Kind == fault.Slow || r.plan.LongTTL > 0 && r.plan.Forgets(f.Kind) {
+			h.slowOpening = append(h.slowOpening, whole)
+		}
 		if f.Client == 0 {
 			common.add(rec.Nodes, whole)
 			continue
@@ -126,6 +131,7 @@ func (r run) health(t timing, work *budget) health {
 	}
 	h.faultFree = outside(disturbed)
 	h.noClientFault = outside(clientFaults)
+	h.slowOpening = covered(h.slowOpening, 1)
 	h.commonMajority = common.majority()
 	for i := range ofAnyClient {
 		ofAnyClient[i] = append(ofAnyClient[i], common[i]...)

@@ -18,8 +18,8 @@ const (
 	maxSkippedSets = 8
 	// lostRoundsBeforeBackoff is the number of lost rounds in a row after which a waiter delays its polls.
 	lostRoundsBeforeBackoff = 5
-	// catchUpTimeouts is for how many node timeouts the constructor of a Locker may wait for the catch-up of a node.
-	catchUpTimeouts = 8
+	// openingTimeouts is for how many node timeouts the constructor of a Locker may wait for a slow node or a catch-up.
+	openingTimeouts = 8
 	// permitExpiry is the longest time that a waiter needs to notice an expired permit.
 	permitExpiry = time.Second
 	// firstReservation is how long a set initially withholds free locks from later calls, excluding the grace period.

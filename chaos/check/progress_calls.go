@@ -88,7 +88,7 @@ func (cc *callChecker) callsByName(records []history.Record) map[string][]*call 
 	for _, rec := range records {
 		c := &call{Record: rec, served: grantTime(rec), blocksUntil: cc.blocksUntil(rec)}
 		c.Once = c.Once || rec.Kind == history.Visit
-		cc.excludeCatchUp(c)
+		cc.excludeOpening(c)
 		names := []string{rec.Name}
 		if rec.Kind == history.Try && len(rec.Names) > 0 { // Only a set that was granted has a record for each name.
 			names = rec.Names
@@ -103,14 +103,13 @@ func (cc *callChecker) callsByName(records []history.Record) map[string][]*call 
 	return calls
 }
 
-// excludeCatchUp delays the start of a call by the time that the constructor of its Locker may have waited for the
-// catch-up of a node. That wait is long only if another client has stopped while it copied long locks (R19).
-func (cc *callChecker) excludeCatchUp(c *call) {
-	opening := interval{c.Call, min(c.Opened, c.served)}
-	if cc.plan.LongTTL == 0 || opening.to <= opening.from || contains(cc.health.faultFree, opening) {
+// excludeOpening delays the start of a call by the time that redlock.New may have waited for a slow node or a catch-up.
+// That time does not count as waiting for the lock.
+func (cc *callChecker) excludeOpening(c *call) {
+	if c.Opened <= c.Call || !touches(cc.health.slowOpening, interval{c.Call, c.Opened}) {
 		return
 	}
-	delay := min(opening.to-opening.from, catchUpTimeouts*cc.nodeTimeout)
+	delay := min(c.Opened-c.Call, openingTimeouts*cc.nodeTimeout)
 	c.Call += delay
 	if c.Timeout > 0 {
 		c.Timeout = max(c.Timeout-delay, 1) // Zero would mean that the call has no deadline.

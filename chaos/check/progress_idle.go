@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/quorumlock/redlock/chaos/fault"
-	"github.com/quorumlock/redlock/chaos/history"
 )
 
 // demand groups the waiting calls that request the same lock or the same set of locks.
@@ -112,7 +111,7 @@ func (bc *boundsChecker) allowance(d *demand, idle interval) (allowed time.Durat
 		allowed += bc.stall(index, idle)
 		wasted = max(wasted, index.giveUpsBetween(idle.from, idle.to+bc.grant))
 	}
-	if bc.mayBackOff(d, idle.from) {
+	if bc.backoff > 0 && bc.mayBackOff(d, idle.from) {
 		allowed += bc.backoff
 	}
 	mostWasted := maxWastedTurns
@@ -120,37 +119,6 @@ func (bc *boundsChecker) allowance(d *demand, idle interval) (allowed time.Durat
 		mostWasted = maxWastedTurnsWithoutDeadlines
 	}
 	return allowed + time.Duration(min(wasted, mostWasted))*bc.grant
-}
-
-// mayBackOff reports whether a waiter of the demand may have lost so many rounds by the given time that it delays its
-// polls (R13). The history does not show rounds, but each lost round has a winner that called later than the waiter.
-func (bc *boundsChecker) mayBackOff(d *demand, at time.Duration) bool {
-	for _, c := range d.calls {
-		if c.Call >= at || !bc.steps.spend(1) {
-			break
-		}
-		if c.served > at && bc.countOvertakers(c, at) >= lostRoundsBeforeBackoff {
-			return true
-		}
-	}
-	return false
-}
-
-// countOvertakers returns how many later calls have acquired a lock of the waiter c by the given time.
-func (bc *boundsChecker) countOvertakers(c *call, at time.Duration) (count int) {
-	for _, name := range bc.namesOf(c) {
-		order := bc.indexes[name].order
-		later := order.calls[order.after(c.Call):order.after(at)]
-		if !bc.steps.spend(1 + len(later)) {
-			break
-		}
-		for _, other := range later {
-			if other.Kind == history.Hold && other.served <= at {
-				count++
-			}
-		}
-	}
-	return count
 }
 
 // stall returns how long a stalled queue may keep a lock idle (R14). That takes an earlier waiter whose polls may reach

@@ -1,6 +1,7 @@
 package check
 
 import (
+	"slices"
 	"sort"
 	"time"
 
@@ -18,6 +19,9 @@ type grantOrder struct {
 	readersUntil []time.Duration
 	// setsUntil[i] is the last time at which a non-blocking call could overtake a waiting set in calls[:i].
 	setsUntil []time.Duration
+	// crowdUntil[i] is the last time at which calls[:i] may contain so many young sets that a node does not look behind
+	// them. A joined set always counts as young, because it gets a new ticket for each wait.
+	crowdUntil []time.Duration
 }
 
 // class has the properties of a call that decide which waiters it may overtake.
@@ -31,8 +35,8 @@ func newGrantOrder(calls []*call) grantOrder {
 		first:        make(map[class][]*call),
 		readersUntil: make([]time.Duration, len(calls)+1),
 		setsUntil:    make([]time.Duration, len(calls)+1),
+		crowdUntil:   crowdEnds(calls),
 	}
-	crowded := timesWithManySets(calls)
 	for i, c := range calls {
 		o.readersUntil[i+1] = o.readersUntil[i]
 		o.setsUntil[i+1] = o.setsUntil[i]
@@ -40,7 +44,7 @@ func newGrantOrder(calls []*call) grantOrder {
 			o.readersUntil[i+1] = max(o.readersUntil[i], c.served)
 		}
 		if c.Set > 0 && c.waits() {
-			o.setsUntil[i+1] = max(o.setsUntil[i], hidesWaitersUntil(c, crowded))
+			o.setsUntil[i+1] = max(o.setsUntil[i], min(c.served, c.Call+tryGrace))
 		}
 	}
 	for _, k := range classes {
@@ -49,28 +53,23 @@ func newGrantOrder(calls []*call) grantOrder {
 	return o
 }
 
-// timesWithManySets returns the times at which so many sets wait that a node may not see the waiters behind them (R14).
-func timesWithManySets(calls []*call) []interval {
-	var waits []interval
-	for _, c := range calls {
+// crowdEnds computes grantOrder.crowdUntil.
+func crowdEnds(calls []*call) []time.Duration {
+	ends := make([]time.Duration, len(calls)+1)
+	// latest has the latest times until which a set was young, in ascending order.
+	var latest [maxSkippedSets]time.Duration
+	for i, c := range calls {
 		if c.Set > 0 && c.waits() {
-			waits = append(waits, interval{c.Call, c.served})
+			youngUntil := c.served
+			if !c.isJoined() {
+				youngUntil = min(c.served, c.Call+tryGrace)
+			}
+			latest[0] = max(latest[0], youngUntil)
+			slices.Sort(latest[:])
 		}
+		ends[i+1] = latest[0]
 	}
-	return covered(waits, maxSkippedSets)
-}
-
-// hidesWaitersUntil returns the last time at which a non-blocking call may overtake a set and the waiters behind it. Each
-// wait of a joined set has a new ticket, so its time starts again.
-func hidesWaitersUntil(set *call, crowded []interval) time.Duration {
-	until := min(set.served, set.Call+tryGrace)
-	if !set.isJoined() {
-		return until
-	}
-	if later := within(crowded, interval{until, set.served}); len(later) > 0 {
-		return later[len(later)-1].to
-	}
-	return until
+	return ends
 }
 
 // firstGrants returns, for each index i, the call of class k in calls[i:] that was granted first.
@@ -116,7 +115,9 @@ func (o grantOrder) overtaker(mode history.Mode, since time.Duration, b bounds) 
 			tooLate = max(tooLate, o.readersUntil[earlier]+b.grant)
 		}
 		if k.once {
-			tooLate = max(tooLate, o.setsUntil[earlier]+b.grant)
+			// A set is ahead of the waiter only if its ticket is older, so it cannot stay young for longer than the waiter.
+			hiddenUntil := min(o.crowdUntil[earlier], since+b.order+tryGrace)
+			tooLate = max(tooLate, o.setsUntil[earlier]+b.grant, hiddenUntil+b.grant)
 		}
 		first = servedFirst(first, o.first[k][o.after(tooLate)])
 	}

@@ -144,8 +144,8 @@ type Record struct {
 	// or if the Wait option ends the call first. It applies to Hold and Try records of blocking calls.
 	Timeout time.Duration `json:"timeout,omitempty"`
 
-	// Opened is when the client's new Locker was ready, if the client opens a Locker for each call. The time since Call
-	// was spent in the constructor. It applies to Hold and Try records.
+	// Opened is when the client's new Locker was ready, if the client opens a Locker for each call. The constructor ran
+	// from Call to Opened. It applies to Hold and Try records.
 	Opened time.Duration `json:"opened,omitempty"`
 
 	// Failed is when the acquisition failed, if the client then closed its Locker. Return includes the time for Close. It

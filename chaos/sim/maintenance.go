@@ -25,7 +25,7 @@ func MaintenancePlan(tier string, seed uint64, kinds []fault.Kind) fault.Plan {
 // copyingTime returns how much longer than [stage.Settling] the copying of long locks may pause acquisitions. If too few
 // nodes vote, a catch-up also reads the list of each node in quarantine, one list at a time (R19).
 func copyingTime(p fault.Plan, faults []fault.Fault, roundTrip time.Duration) time.Duration {
-	// A list is read twice, each time in a small page and a larger one. The client also has to renew its turn.
+	// Each list is read twice, in two pages each time. One more round trip renews the client's right to copy.
 	const roundTripsPerList = 5
 	quarantined := mostInQuarantine(p, faults)
 	if p.LongTTL == 0 || p.Nodes-quarantined > p.Nodes/2 {

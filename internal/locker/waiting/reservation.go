@@ -84,16 +84,17 @@ func (m *Machine) onReservationTimer(c *Call) {
 	switch {
 	case c.state == callWatching || c.state == callPausing:
 		m.rejoinQueues(c)
-	case c.state == callAttempting || slices.ContainsFunc(c.entries, (*queueEntry).awaitsFirstPoll):
-		// The set cannot tell yet where it blocks others. If it gave way nowhere, it would start a second reservation.
+	case c.state == callAttempting || slices.ContainsFunc(c.entries, (*queueEntry).awaitsPoll):
+		// Only the next poll shows which locks the set keeps idle. Ending now would give up none of them, and a second
+		// reservation would follow.
 		m.timers.Set(&c.reservationTimer, m.now.Add(c.entries[0].agent.propagationGracePeriod()/4))
 	case c.state == callReserving:
 		m.endReservation(c)
 	}
 }
 
-// awaitsFirstPoll reports whether the entry has entered its queue, and a poll is about to show what is free there.
-func (e *queueEntry) awaitsFirstPoll() bool {
+// awaitsPoll reports whether the entry is queued but no poll has covered it yet, and the agent has a quorum.
+func (e *queueEntry) awaitsPoll() bool {
 	return e.inLocalQueue() && !e.coveredBySuccessfulPoll && e.agent.state == agentHasQuorum
 }
 
