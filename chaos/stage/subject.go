@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -24,6 +25,11 @@ const (
 	// largestBatch is the number of acquisitions in the last test for growth. Almost as many precede it, so a log that
 	// is trimmed to 1,000 entries has stopped growing by then.
 	largestBatch = 1024
+	// minGrowth is how much the last batch must add to count as growth. A stream with MAXLEN ~ is trimmed 100 entries at a
+	// time, so it can end a batch larger than it began.
+	minGrowth = largestBatch / 4
+	// maxGroup is the number of acquisitions that share one wait for failed calls, which is the slow part of a batch.
+	maxGroup = 32
 	// maxKeysReported limits the findings about a lock that leaves thousands of keys.
 	maxKeysReported = 3
 )
@@ -52,6 +58,10 @@ func (s *Stage) checkSubjectKeys(ctx context.Context, name string) error {
 func (s *Stage) findBlockingKeys(ctx context.Context, name string) ([]string, error) {
 	end := time.Now().Add(2 * Bound(s.Plan))
 	for isRepetition := false; ctx.Err() == nil; isRepetition = true {
+		earlier, err := s.readKeys(ctx)
+		if err != nil {
+			return nil, err
+		}
 		whenFree, ok := s.timeLock(ctx, name, Bound(s.Plan))
 		if !ok {
 			return nil, nil // The recovery check reports a lock that cannot be acquired at all.
@@ -63,16 +73,35 @@ func (s *Stage) findBlockingKeys(ctx context.Context, name string) ([]string, er
 		}
 		// This call gives up while its requests are in flight, so the lock has to roll them back.
 		s.timeLock(ctx, name, s.Plan.TTL/5000)
-		keys, err := s.Keys(ctx)
+		keys, err := s.readKeys(ctx)
+		if err != nil {
+			return nil, err
+		}
 		if took, ok := s.timeLock(ctx, name, limit); ok && took <= limit {
 			return nil, nil
 		}
-		if err == nil && len(keys) == 0 || time.Now().After(end) {
-			return likelyLockKeys(keys), err
+		if isRepetition {
+			// A key with an unrelated name is not to blame if the lock could be acquired while the key existed.
+			maps.DeleteFunc(keys, func(key string, _ Key) bool {
+				_, existed := earlier[key]
+				return existed && !strings.Contains(key, name)
+			})
+		}
+		if len(keys) == 0 || isRepetition && time.Now().After(end) {
+			return likelyLockKeys(keys), nil
 		}
 		workload.Idle(ctx, s.Plan.TTL)
 	}
 	return nil, nil
+}
+
+// readKeys calls Keys and retries errors, because a node may be slow or may still be loading its data.
+func (s *Stage) readKeys(ctx context.Context) (map[string]Key, error) {
+	for end := time.Now().Add(2 * Bound(s.Plan)); ; workload.Idle(ctx, s.Plan.TTL/10) {
+		if keys, err := s.Keys(ctx); err == nil || ctx.Err() != nil || time.Now().After(end) {
+			return keys, err
+		}
+	}
 }
 
 // likelyLockKeys returns the keys that expire, or all keys if none does. A finding then does not blame a counter.
@@ -100,34 +129,55 @@ func (s *Stage) timeLock(ctx context.Context, name string, timeout time.Duration
 }
 
 // findGrowingKeys uses a lock in batches of doubling size, and returns the keys that the last batch has added or
-// enlarged. It returns nothing as soon as one batch adds no data without a TTL, which is usually the first.
+// enlarged. It returns nothing as soon as one batch adds no data without a TTL, which is usually the first. It also
+// returns nothing if the lock is too slow to finish all batches in time.
 func (s *Stage) findGrowingKeys(ctx context.Context, name string) ([]string, error) {
+	end := time.Now().Add(2 * Bound(s.Plan))
 	var before map[string]Key
-	after, err := s.Keys(ctx)
+	after, err := s.readKeys(ctx)
 	for batch := 2; err == nil && batch <= largestBatch; batch *= 2 {
-		for range batch {
-			if !s.lockWithWaiter(ctx, name) {
+		group := min(batch, maxGroup)
+		for i := range batch {
+			waiters := 0
+			if i%group == 0 {
+				waiters = group
+			}
+			if time.Now().After(end) || !s.lockWithWaiters(ctx, name, waiters) {
 				return nil, nil
 			}
 		}
 		before = after
-		after, err = s.Keys(ctx)
+		after, err = s.readKeys(ctx)
 		if persistentSize(after) <= persistentSize(before) {
 			return nil, err
 		}
 	}
-	var grown []string
-	for key, now := range after {
-		if earlier, existed := before[key]; !now.Expires && (!existed || now.Size > earlier.Size) {
-			grown = append(grown, key)
-		}
-	}
-	return grown, err
+	return grownKeys(before, after), err
 }
 
-// lockWithWaiter holds a lock while another call gives up waiting, because a failed call can leave data too. It reports
+// grownKeys returns the keys without a TTL that have grown by minGrowth. It also returns the new keys without a TTL, if
+// there are at least minGrowth of them.
+func grownKeys(before, after map[string]Key) []string {
+	var enlarged, added []string
+	for key, now := range after {
+		earlier, existed := before[key]
+		switch {
+		case now.Expires:
+		case !existed:
+			added = append(added, key)
+		case now.Size-earlier.Size >= minGrowth:
+			enlarged = append(enlarged, key)
+		}
+	}
+	if len(added) < minGrowth {
+		return enlarged
+	}
+	return append(enlarged, added...)
+}
+
+// lockWithWaiters holds a lock while other calls give up waiting, because a failed call can leave data too. It reports
 // whether the lock was acquired.
-func (s *Stage) lockWithWaiter(ctx context.Context, name string) bool {
+func (s *Stage) lockWithWaiters(ctx context.Context, name string, waiters int) bool {
 	waitCtx, stop := context.WithTimeout(ctx, Bound(s.Plan))
 	defer stop()
 	lock, err := s.Fresh.Lock(waitCtx, name, workload.How{})
@@ -135,12 +185,16 @@ func (s *Stage) lockWithWaiter(ctx context.Context, name string) bool {
 		return false
 	}
 	patience := s.Plan.TTL / 100
-	// The waiter has its own goroutine, because it may block on a local mutex until Unlock.
-	var waiter sync.WaitGroup
-	waiter.Go(func() { s.timeLock(ctx, name, patience) })
-	workload.Idle(ctx, 2*patience)
+	// Each waiter has its own goroutine, because it may block on a local mutex until Unlock.
+	var wg sync.WaitGroup
+	for range waiters {
+		wg.Go(func() { s.timeLock(ctx, name, patience) })
+	}
+	if waiters > 0 {
+		workload.Idle(ctx, 2*patience)
+	}
 	_ = lock.Unlock(ctx)
-	waiter.Wait()
+	wg.Wait()
 	return ctx.Err() == nil
 }
 
