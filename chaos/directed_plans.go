@@ -144,7 +144,7 @@ func failedRenewalPlan(p fault.Plan) fault.Plan {
 
 // outageAfterRenewalPlan is like failedRenewalPlan, but lets the holder renew first, at any interval up to 70. Its keys
 // on the majority expire by 180, whereas a deadline to which a TTL was added lasts until about 205 or later. The
-// holder calls Unlock only at the end, so a wrong release cannot fail this plan and receive advice about renewals.
+// holder calls Unlock only at the end, so a bug in Unlock does not trigger the advice about renewals.
 func outageAfterRenewalPlan(p fault.Plan) fault.Plan {
 	majority := fault.NewDice(p.Seed, 0).Order(p.Nodes)[:p.Nodes/2+1]
 	p.Clients = 9
@@ -153,8 +153,9 @@ func outageAfterRenewalPlan(p fault.Plan) fault.Plan {
 	return withOutage(p, majority, 80, 180)
 }
 
-// rotatingMajorityPlan grants the lock on all nodes, and then once without each minority. Unless the token is written
-// back, the highest counter ends up on a single minority, and the next majority issues a token that is no higher.
+// rotatingMajorityPlan grants the lock on all nodes, then partitions each minority in turn and grants the lock again.
+// Unless the token is written back, the highest counter ends up on a single minority, and the next majority issues a
+// token that is no higher.
 //
 // Each call has a turn of its own, because a release that missed a node would block the next majority for a TTL.
 func rotatingMajorityPlan(p fault.Plan) fault.Plan {

@@ -90,7 +90,7 @@ func Judge(ctx context.Context, fleet *redlocktest.Fleet, cfg Config, lock Subje
 			plan.Work)
 	}
 	locker, target := &subjectLocker{Subject: lock, ttl: cfg.TTL}, &procs.Nodes{Fleet: fleet}
-	// An empty name is reserved for this library in reports, and for handwritten histories.
+	// The name needs a default, because an empty name stands for this library in reports, and for a handwritten history.
 	lock.Name = cmp.Or(lock.Name, "unnamed")
 	p.subject = lock.Name
 	p.What = "the lock implementation " + lock.Name + " on your own nodes"

@@ -69,3 +69,19 @@ func TestJudgeDoesNotTakeASlowLockForABlockedLock(t *testing.T) {
 	})
 	require.Equal(t, "findings", got, "")
 }
+
+// A plain SET NX cannot know whether a cancelled request has set the key, and correctly leaves that key to expire.
+func TestJudgeAcceptsTheKeyOfACancelledCall(t *testing.T) {
+	got := leftoverFindings(t, func(_ *testing.T, nodes []redis.UniversalClient) Subject {
+		lock := newHandwritten(nodes)
+		return Subject{Take: func(ctx context.Context, name string, ttl time.Duration) (*Taken, error) {
+			taken, err := lock.take(context.WithoutCancel(ctx), name, ttl)
+			time.Sleep(time.Millisecond) // The reply is on its way.
+			if ctx.Err() != nil {
+				return nil, ctx.Err()
+			}
+			return taken, err
+		}}
+	})
+	require.Equal(t, "findings", got, "")
+}

@@ -22,8 +22,8 @@ type Key struct {
 }
 
 const (
-	// largestBatch is the number of acquisitions in the last test for growth. Almost as many precede it, so a log that
-	// is trimmed to 1,000 entries has stopped growing by then.
+	// largestBatch is the number of acquisitions in the last test for growth. The earlier batches total 1,022
+	// acquisitions, so a log that is trimmed to 1,000 entries has stopped growing by then.
 	largestBatch = 1024
 	// minGrowth is how much the last batch must add to count as growth. A stream with MAXLEN ~ is trimmed 100 entries at a
 	// time, so it can end a batch larger than it began.
@@ -38,7 +38,7 @@ const (
 // without bound. The suite cannot tell the purpose of a key, so it observes how the lock and its keys behave.
 func (s *Stage) checkSubjectKeys(ctx context.Context, name string) error {
 	keys, err := s.findBlockingKeys(ctx, name)
-	reason := "the lock stays blocked after Unlock, or after a cancelled call"
+	reason := "the lock stays blocked after Unlock"
 	if err == nil && len(keys) == 0 {
 		keys, err = s.findGrowingKeys(ctx, name)
 		reason = fmt.Sprintf("the data without a TTL was still growing after %d acquisitions", largestBatch)
@@ -54,7 +54,7 @@ func (s *Stage) checkSubjectKeys(ctx context.Context, name string) error {
 }
 
 // findBlockingKeys returns the keys that keep a released lock from being acquired. It allows half a TTL, because a
-// whole TTL would hide a missing release. Like findLeftovers, it reports keys only if no repetition is clean.
+// whole TTL would hide a missing release. It reports keys only if the lock is blocked in every repetition.
 func (s *Stage) findBlockingKeys(ctx context.Context, name string) ([]string, error) {
 	end := time.Now().Add(2 * Bound(s.Plan))
 	for isRepetition := false; ctx.Err() == nil; isRepetition = true {
@@ -71,8 +71,6 @@ func (s *Stage) findBlockingKeys(ctx context.Context, name string) ([]string, er
 			// Earlier keys have had a TTL to expire, so the first call has measured how slow the lock itself is.
 			limit += whenFree
 		}
-		// This call gives up while its requests are in flight, so the lock has to roll them back.
-		s.timeLock(ctx, name, s.Plan.TTL/5000)
 		keys, err := s.readKeys(ctx)
 		if err != nil {
 			return nil, err
@@ -104,7 +102,8 @@ func (s *Stage) readKeys(ctx context.Context) (map[string]Key, error) {
 	}
 }
 
-// likelyLockKeys returns the keys that expire, or all keys if none does. A finding then does not blame a counter.
+// likelyLockKeys returns the keys that expire, so that a finding does not blame a counter. If no key expires, it returns
+// all keys.
 func likelyLockKeys(keys map[string]Key) []string {
 	all := slices.Collect(maps.Keys(keys))
 	expiring := slices.DeleteFunc(slices.Clone(all), func(name string) bool { return !keys[name].Expires })
