@@ -239,7 +239,8 @@ func TestErrorExplainsHowToExcludeDataLoss(t *testing.T) {
 	}
 	found := judgeOnFiveNodes(t, cfg, unguarded, "")
 	require.NoError(t, found.Err())
-	if found.Runs != 1+len(directedPlans) {
+	// The random plan takes the place of the directed plan for tokens, which this lock does not have.
+	if found.Runs != len(directedPlans) {
 		t.Errorf("%d plans ran with the faults %v", found.Runs, cfg.Faults)
 	}
 }

@@ -209,6 +209,7 @@ func (c *Client) downgrade(lock Held, d Downgrader, r *history.Record) (ok bool)
 	r.Token = lock.Token()
 	r.Granted = 0
 	r.Timeout = 0
+	r.Opened = 0
 	// The exclusive hold has recorded the retries. Counting them twice would raise the allowed cost.
 	r.Retries = 0
 	reportHold(c.Began, lock, *r)
