@@ -172,6 +172,7 @@ func (m *Machine) AttemptFailed(now time.Time, c *Call) {
 	m.now = now
 	if c.reservationTimer.IsSet() {
 		c.setState(callReserving)
+		m.reserveUntilNextPoll(c)
 	} else {
 		c.setState(callQueued)
 	}

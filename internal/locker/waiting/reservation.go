@@ -81,21 +81,23 @@ func (m *Machine) reserve(c *Call) {
 
 // onReservationTimer ends the reservation of a set, or the pause of a set that has left all its queues.
 func (m *Machine) onReservationTimer(c *Call) {
-	switch {
-	case c.state == callWatching || c.state == callPausing:
+	switch c.state {
+	case callWatching, callPausing:
 		m.rejoinQueues(c)
-	case c.state == callAttempting || slices.ContainsFunc(c.entries, (*queueEntry).awaitsPoll):
-		// Only the next poll shows which locks the set keeps idle. Ending now would give up none of them, and a second
-		// reservation would follow.
-		m.timers.Set(&c.reservationTimer, m.now.Add(c.entries[0].agent.propagationGracePeriod()/4))
-	case c.state == callReserving:
+	case callAttempting:
+		m.reserveUntilNextPoll(c)
+	case callReserving:
 		m.endReservation(c)
 	}
 }
 
-// awaitsPoll reports whether the entry is queued but no poll has covered it yet, and the agent has a quorum.
-func (e *queueEntry) awaitsPoll() bool {
-	return e.inLocalQueue() && !e.coveredBySuccessfulPoll && e.agent.state == agentHasQuorum
+// reserveUntilNextPoll keeps a reservation from ending before the poll that follows a failed attempt. Only that poll
+// shows which locks the set keeps idle. An earlier end would give up none of them, and a second reservation would follow.
+func (m *Machine) reserveUntilNextPoll(c *Call) {
+	earliestEnd := m.now.Add(max(3*c.entries[0].agent.roundTrip, time.Millisecond))
+	if c.reservationTimer.Deadline().Before(earliestEnd) {
+		m.timers.Set(&c.reservationTimer, earliestEnd)
+	}
 }
 
 // endReservation makes a set give way where it has kept something free from other waiters. If there is no such place,
