@@ -4,7 +4,7 @@ go 1.27.0
 
 require (
 	github.com/prometheus/client_golang v1.25.0
-	github.com/quorumlock/redlock v0.0.0-20270108165726-51c5c295e580
+	github.com/quorumlock/redlock v0.0.0-20270108170519-3740846efe54
 )
 
 require (
