@@ -94,7 +94,10 @@ func (m *Machine) onReservationTimer(c *Call) {
 // reserveUntilNextPoll keeps a reservation from ending before the poll that follows a failed attempt. Only that poll
 // shows which locks the set keeps idle. An earlier end would give up none of them, and a second reservation would follow.
 func (m *Machine) reserveUntilNextPoll(c *Call) {
-	earliestEnd := m.now.Add(max(3*c.entries[0].agent.roundTrip, time.Millisecond))
+	a := c.entries[0].agent
+	// The grace period is a limit, because one slow poll inflates the round trip.
+	untilPoll := min(3*a.roundTrip, a.propagationGracePeriod())
+	earliestEnd := m.now.Add(max(untilPoll, time.Millisecond))
 	if c.reservationTimer.Deadline().Before(earliestEnd) {
 		m.timers.Set(&c.reservationTimer, earliestEnd)
 	}
