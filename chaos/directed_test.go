@@ -100,6 +100,19 @@ func TestOnlyRandomPlansAddCoverage(t *testing.T) {
 	}
 }
 
+// The flush would fail on a node that is paused or rejects logins, and make the run undecided.
+func TestFinalScriptFlushFollowsAllOtherFaults(t *testing.T) {
+	pause := fault.Fault{Kind: fault.Pause, Nodes: []int{1}, At: 8 * time.Second, For: 3 * time.Second}
+	generate := endingWithScriptFlush(func(uint64, Config) fault.Plan {
+		return fault.Plan{Nodes: 3, TTL: time.Second, Duration: 10 * time.Second, Faults: []fault.Fault{pause}}
+	})
+	p := generate(0, Config{})
+	flush := p.Faults[len(p.Faults)-1]
+	if flush.Kind != fault.ScriptFlush || flush.At <= pause.At+pause.For || flush.At >= p.Duration {
+		t.Errorf("got the plan\n%v", p)
+	}
+}
+
 // This lock has no timeouts of its own, so go-redis would send its release again after the partition.
 func TestReleaseIsLostDespiteRetries(t *testing.T) {
 	slowtest.SkipUnlessEnabled(t)

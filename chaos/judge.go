@@ -61,8 +61,8 @@ type Taken struct {
 // [Found.Err] says what to check. These plans are skipped if cfg.Plan is set, and use only faults that cfg.Faults and
 // the fleet allow. Real servers need [redlocktest.Proxied] for most of the plans.
 //
-// Unless cfg.Runs, cfg.Duration or cfg.Floors is set, a random plan lasts ten times cfg.TTL instead of twenty. The whole
-// run then takes about 15 s with the default TTL.
+// Unless cfg.Runs, cfg.Duration or cfg.Floors is set, a random plan lasts ten times cfg.TTL instead of twenty. It ends
+// with SCRIPT FLUSH on all nodes, if that fault is allowed. The whole run then takes about 15 s with the default TTL.
 //
 // Finally, Judge runs a data loss plan, which flushes all nodes while one client holds a lock and others try to acquire
 // it. An implementation that relies only on its keys, such as a plain SET NX lock, then grants the lock to a second
@@ -154,7 +154,12 @@ func firstHalfOf(generate func(uint64, Config) fault.Plan) func(uint64, Config) 
 func endingWithScriptFlush(generate func(uint64, Config) fault.Plan) func(uint64, Config) fault.Plan {
 	return func(seed uint64, cfg Config) fault.Plan {
 		p := generate(seed, cfg)
-		return fault.With(p, fault.Fault{Kind: fault.ScriptFlush, Nodes: firstNodes(p.Nodes), At: p.Duration - p.TTL})
+		at := p.Duration - p.TTL
+		for _, f := range p.Faults {
+			at = max(at, f.At+f.For+p.TTL/50) // A node that is under another fault may not accept the command.
+		}
+		p.Duration = max(p.Duration, at+p.TTL/10)
+		return fault.With(p, fault.Fault{Kind: fault.ScriptFlush, Nodes: firstNodes(p.Nodes), At: at})
 	}
 }
 
