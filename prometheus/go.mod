@@ -4,7 +4,7 @@ go 1.27.0
 
 require (
 	github.com/prometheus/client_golang v1.25.0
-	github.com/quorumlock/redlock v0.0.0-20270108170519-3740846efe54
+	github.com/quorumlock/redlock v0.0.0-20270108170945-19da8b1c3996
 )
 
 require (
