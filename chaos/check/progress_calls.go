@@ -218,10 +218,7 @@ func (bc *boundsChecker) findOvertaker(c *call, wait interval) bool {
 		wait.to = min(wait.to, c.Failed-bc.leavesQueuesWithin(c))
 	}
 	index := bc.indexes[c.Name]
-	later := index.order.overtaker(c.Mode, wait.from, bc.bounds)
-	for later != nil && later.served < wait.to && bc.tookSparePermit(c, later) {
-		later = index.order.overtaker(c.Mode, later.Call-bc.order, bc.bounds)
-	}
+	later := bc.firstUnexplainedOvertaker(c, wait)
 	if later == nil {
 		return false
 	}
