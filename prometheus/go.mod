@@ -4,7 +4,7 @@ go 1.27.0
 
 require (
 	github.com/prometheus/client_golang v1.25.0
-	github.com/quorumlock/redlock v0.0.0-20270108170945-19da8b1c3996
+	github.com/quorumlock/redlock v0.0.0-20270108175541-20b66c1aad12
 )
 
 require (
