@@ -50,6 +50,9 @@ func (bc *boundsChecker) findIdleLocks(d *demand) (found bool) {
 			break
 		}
 		allowed := bc.allowance(d, idle)
+		if rejoin := bc.lastRejoin(d, interval{idle.from, min(idle.to, idle.from+allowed)}); rejoin > 0 {
+			allowed = max(allowed, rejoin-idle.from+bc.allowance(d, interval{rejoin, idle.to}))
+		}
 		if idle.to-idle.from <= allowed || bc.toleratesIdleTime(d, idle, allowed) || bc.steps < 0 {
 			continue
 		}

@@ -68,6 +68,46 @@ func (bc *boundsChecker) rejoinsDuringHandoffs(name string, calls map[string][]*
 	return rejoins
 }
 
+// lastRejoin returns the last time in a window at which a set may have started a new reservation before the demand could
+// be served, or zero. A demand for several locks cannot use the lock at which one set has given way while a second set
+// reserves another. The first set may then rejoin, when a lock outside the demand is released (R14).
+func (bc *boundsChecker) lastRejoin(d *demand, window interval) (last time.Duration) {
+	sets := bc.reservingSets(d, window)
+	if len(d.names) < 2 || len(sets) < 2 {
+		return 0
+	}
+	for _, set := range sets {
+		for _, name := range bc.namesOf(set) {
+			if slices.Contains(d.names, name) {
+				continue
+			}
+			for _, c := range bc.overlappingCalls(set, bc.indexes[name].calls) {
+				if c.Kind == history.Hold && c.End > window.from && c.End < min(window.to, set.served) {
+					last = max(last, c.End)
+				}
+			}
+		}
+	}
+	return last
+}
+
+// reservingSets returns the sets that may reserve a lock of the demand during a window.
+func (bc *boundsChecker) reservingSets(d *demand, window interval) (sets []*call) {
+	for _, name := range d.names {
+		for _, set := range bc.indexes[name].sets {
+			if set.Call >= window.to || !bc.steps.spend(1+len(sets)) {
+				break
+			}
+			// A set that was granted has a separate record for each name.
+			isListed := slices.ContainsFunc(sets, func(c *call) bool { return c.Client == set.Client && c.Call == set.Call })
+			if set.served > window.from && !isListed && bc.wantsMoreThan(set, d) {
+				sets = append(sets, set)
+			}
+		}
+	}
+	return sets
+}
+
 // overlappingCalls returns the calls that wait or hold during the wait of a set. The calls must be sorted by their start.
 func (bc *boundsChecker) overlappingCalls(set *call, calls []*call) (overlapping []*call) {
 	for _, c := range calls {
