@@ -133,11 +133,19 @@ func (r run) health(t timing, work *budget) health {
 	h.noClientFault = outside(clientFaults)
 	h.slowOpening = covered(h.slowOpening, 1)
 	h.commonMajority = common.majority()
+	stepsEach := len(common) * len(disturbed)
+	h.addAbsences(partitions, common, ofAnyClient, work, stepsEach)
+	h.addOwnMajorities(ofProcess, common, work, stepsEach)
+	return h
+}
+
+// addAbsences records when each partitioned process cannot block other clients.
+func (h health) addAbsences(partitions []history.Record, common, ofAnyClient outages, work *budget, stepsEach int) {
 	for i := range ofAnyClient {
 		ofAnyClient[i] = append(ofAnyClient[i], common[i]...)
 	}
 	for _, partition := range partitions {
-		if !work.spend(len(common) * len(disturbed)) {
+		if !work.spend(stepsEach) {
 			break
 		}
 		// The process keeps setting keys on the nodes that it reaches, and holds them until its stall timeout (R7).
@@ -145,8 +153,12 @@ func (r run) health(t timing, work *budget) health {
 		process := h.process(partition.Client)
 		h.absent[process] = append(h.absent[process], within(undisturbed, interval{partition.Call, partition.Return})...)
 	}
+}
+
+// addOwnMajorities records when each process that has faults of its own can count on a majority.
+func (h health) addOwnMajorities(ofProcess map[int][]history.Record, common outages, work *budget, stepsEach int) {
 	for process, faults := range ofProcess {
-		if !work.spend(len(common) * len(disturbed)) {
+		if !work.spend(stepsEach) {
 			break
 		}
 		own := make(outages, len(common))
@@ -158,7 +170,6 @@ func (r run) health(t timing, work *budget) health {
 		}
 		h.majorityByProcess[process] = own.majority()
 	}
-	return h
 }
 
 // lastRecorded returns the time up to which the history contains all calls of a killed process. Calls that were in
