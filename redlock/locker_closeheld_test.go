@@ -171,6 +171,24 @@ func TestCallsWhileCloseWaits(t *testing.T) {
 	})
 }
 
+// The error of a handle matches the cause of its context, which is that of whichever came first: Close or Unlock.
+func TestNestedHandlesUnlockedBeforeAndDuringClose(t *testing.T) {
+	modelNodes(3).run(t, func(c *client) {
+		outer := c.mustTryLockAndSleep()
+		early := c.mustLock(c.Lock(outer.Context(), "x", redlock.Reentrant()))
+		late := c.mustLock(c.Lock(outer.Context(), "x", redlock.Reentrant()))
+		c.assertNoError(early.Unlock(background))
+		closed := c.startClose()
+		time.Sleep(sec)
+		c.assertNoError(late.Unlock(background))
+
+		c.assertTrue(early.Err() == redlock.ErrReleased, "a handle that was unlocked before Close must report only that")
+		c.assertErrorIs(late.Err(), redlock.ErrReleased, redlock.ErrClosed)
+		c.assertNoError(outer.Unlock(background))
+		c.assertNoError(closed())
+	})
+}
+
 // The holder of a lost lock may rely on its Until too. Close names the lock unless a majority has refused it.
 func TestCloseKeepsTheKeysOfALostLock(t *testing.T) {
 	loseLock := func(c *client) *redlock.Lock {

@@ -58,14 +58,22 @@ func (h *Handle) Err() error {
 		return errs.ErrNotHeld
 	}
 	if h.unlockedWhileHeld.Load() {
-		return errs.ErrReleased
+		return releasedError(h.baseContext())
 	}
 	err := h.lock.expireIfDue()
-	if err == errs.ErrReleased && h.lock.wasInterrupted() {
-		// The error must match the cause of the context.
-		return errs.Detail(errs.ErrReleased, errs.ErrClosed)
+	if err == errs.ErrReleased {
+		return releasedError(h.lock.ctx)
 	}
 	return err
+}
+
+// releasedError returns the error of an unlocked handle. It must match the cause of the handle's context, which Close
+// may have cancelled before Unlock.
+func releasedError(ctx context.Context) error {
+	if context.Cause(ctx) == errs.ErrClosed {
+		return errs.Detail(errs.ErrReleased, errs.ErrClosed)
+	}
+	return errs.ErrReleased
 }
 
 // errIfEnded is like Err, but returns nil for a lock that Close has only interrupted.
