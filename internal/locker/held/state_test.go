@@ -25,6 +25,10 @@ func TestOnlyALockThatIsStillValidRepairsNodes(t *testing.T) {
 			t.Errorf("it repairs after %v", l.state.err())
 		}
 	}
+	l.state = stateDowngrading
+	if l.mayRepairLocked(end.Add(-1)) {
+		t.Error("it repairs the value that a Downgrade is replacing")
+	}
 }
 
 // A lock may be lost or released just after Downgrade has seen it held.
