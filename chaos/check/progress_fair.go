@@ -48,7 +48,7 @@ func (cc *callChecker) findUnfairOrder(calls []*call) {
 
 // tookSparePermit reports whether a call has passed a Fair waiter for a permit, but has left a free permit for every
 // earlier waiter. Fair waiters are served one or two at a time, and a call that does not wait in their order may use the
-// permits that none of them needs (R15).
+// permits that none of them needs (R15). The nodes know only of the calls that have had time to join the queue.
 func (bc *boundsChecker) tookSparePermit(waiter, later *call) bool {
 	isFairPermitWaiter := waiter.Mode == history.Permit && waiter.uses(fault.FairFeature)
 	keepsOrder := later.waits() && later.uses(fault.FairFeature)
@@ -59,7 +59,7 @@ func (bc *boundsChecker) tookSparePermit(waiter, later *call) bool {
 	needed := 0
 	for _, c := range calls {
 		holds := c.Kind == history.Hold && c.served <= later.served && later.served < c.End
-		waitsAhead := c.waits() && c.Call < later.Call && c.served > later.served
+		waitsAhead := c.waits() && c.Call+bc.enqueue < later.Call && c.served > later.served
 		if holds || waitsAhead {
 			needed++
 		}

@@ -50,24 +50,28 @@ func TestFewFairCallsMayBeOvertaken(t *testing.T) {
 func TestLaterCallMayTakeAPermitThatNoFairWaiterNeeds(t *testing.T) {
 	for _, test := range []struct {
 		permits       int
+		lastWaiterAt  int // A call needs 8 ms to join the queue.
 		later         string
 		wantOvertaken bool
 	}{
-		{21, "once=true features=fair", false},
-		{21, "", false},
-		{21, "features=fair", true},
-		{20, "once=true", true},
+		{21, 57, "once=true features=fair", false},
+		{21, 57, "", false},
+		{21, 57, "features=fair", true},
+		{20, 57, "once=true", true},
+		{20, 291, "once=true", true},
+		{20, 292, "once=true", false},
 	} {
 		var text strings.Builder
-		for i := range 20 {
+		for i := range 19 {
 			fmt.Fprintf(&text, "hold %d %d 600 mode=permit permits=%d features=fair\n", 3*i, 300+8*i, test.permits)
 		}
+		fmt.Fprintf(&text, "hold %d 452 600 mode=permit permits=%d features=fair\n", test.lastWaiterAt, test.permits)
 		fmt.Fprintf(&text, "hold 300 302 320 mode=permit permits=%d %s\n", test.permits, test.later)
 		header, records := mustParseHistory(t, text.String())
 		header.RoundTrip = simulatedRoundTrip
 		result := Records(header, records, Tally{}).Result("progress")
 		if got := result.Counts[Overtaken] > 0; got != test.wantOvertaken {
-			t.Errorf("%d permits, %q: %+v", test.permits, test.later, result)
+			t.Errorf("%+v: %+v", test, result)
 		}
 	}
 }
