@@ -101,25 +101,30 @@ func (o grantOrder) after(at time.Duration) int {
 
 // overtaker considers the calls that must not overtake a waiter, and returns the call that was granted first, or nil.
 // The arguments mode and since give the mode of the waiter and the start of its wait.
-//
-// A reader may join readers that are ahead of a writer. Nodes skip only a few sets when they admit a non-blocking call, so
-// that call may also overtake the waiters behind sets.
 func (o grantOrder) overtaker(mode history.Mode, since time.Duration, b bounds) (first *call) {
-	earlier := o.after(since + b.order)
 	for _, k := range classes {
 		if k.reads && mode == history.Shared {
 			continue
 		}
-		tooLate := since + b.order
-		if k.reads {
-			tooLate = max(tooLate, o.readersUntil[earlier]+b.grant)
-		}
-		if k.once {
-			// A set is ahead of the waiter only if its ticket is older, so it cannot stay young for longer than the waiter.
-			hiddenUntil := min(o.crowdUntil[earlier], since+b.order+tryGrace)
-			tooLate = max(tooLate, o.setsUntil[earlier]+b.grant, hiddenUntil+b.grant)
-		}
-		first = servedFirst(first, o.first[k][o.after(tooLate)])
+		first = servedFirst(first, o.first[k][o.after(o.mayOvertakeUntil(k, since, b))])
 	}
 	return first
+}
+
+// mayOvertakeUntil returns the latest time at which a call of class k may begin and still overtake a waiter.
+//
+// A reader may join readers that are ahead of a writer. Nodes skip only a few sets when they admit a non-blocking call, so
+// that call may also overtake the waiters behind sets.
+func (o grantOrder) mayOvertakeUntil(k class, since time.Duration, b bounds) time.Duration {
+	until := since + b.order
+	earlier := o.after(until)
+	if k.reads {
+		until = max(until, o.readersUntil[earlier]+b.grant)
+	}
+	if k.once {
+		// A set is ahead of the waiter only if its ticket is older, so it cannot stay young for longer than the waiter.
+		hiddenUntil := min(o.crowdUntil[earlier], since+b.order+tryGrace)
+		until = max(until, o.setsUntil[earlier]+b.grant, hiddenUntil+b.grant)
+	}
+	return until
 }

@@ -73,7 +73,13 @@ func (bc *boundsChecker) rejoinsDuringHandoffs(name string, calls map[string][]*
 // reserves another. The first set may then rejoin, when a lock outside the demand is released (R14).
 func (bc *boundsChecker) lastRejoin(d *demand, window interval) (last time.Duration) {
 	sets := bc.reservingSets(d, window)
-	if len(d.names) < 2 || len(sets) < 2 {
+	reservedNames := 0
+	for _, name := range d.names {
+		if slices.ContainsFunc(sets, func(set *call) bool { return slices.Contains(bc.namesOf(set), name) }) {
+			reservedNames++
+		}
+	}
+	if reservedNames < 2 || len(sets) < 2 {
 		return 0
 	}
 	for _, set := range sets {
