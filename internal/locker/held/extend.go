@@ -121,7 +121,7 @@ func (l *Lock) excuseDataLossLocked(bid *claim.Bid) *claim.Bid {
 // mayRepairLocked reports whether an extension may set the lock's value again on nodes that lack it. That is allowed
 // only while the lock is valid and the restart guard is on. Otherwise it could give the lock two holders.
 //
-// During a Downgrade, the lock's own new value would block the repair, and the node would then refuse new readers (R12).
+// During a Downgrade, the lock's own new value would block the repair, and the node would then refuse new callers (R12).
 func (l *Lock) mayRepairLocked(now time.Time) bool {
 	return l.settings().RestartGuard && l.state == stateHeld && now.Before(l.validUntil)
 }
