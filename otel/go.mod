@@ -3,7 +3,7 @@ module github.com/quorumlock/redlock/otel
 go 1.27.0
 
 require (
-	github.com/quorumlock/redlock v0.0.0-20270108192623-ca06495d1b13
+	github.com/quorumlock/redlock v0.0.0-20270108212525-0916487d256a
 	go.opentelemetry.io/otel v1.48.0
 	go.opentelemetry.io/otel/metric v1.48.0
 	go.opentelemetry.io/otel/sdk v1.48.0

@@ -4,7 +4,7 @@ go 1.27.0
 
 require (
 	github.com/prometheus/client_golang v1.25.0
-	github.com/quorumlock/redlock v0.0.0-20270108192623-ca06495d1b13
+	github.com/quorumlock/redlock v0.0.0-20270108212525-0916487d256a
 )
 
 require (

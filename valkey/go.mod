@@ -3,7 +3,7 @@ module github.com/quorumlock/redlock/valkey
 go 1.27.0
 
 require (
-	github.com/quorumlock/redlock v0.0.0-20270108192623-ca06495d1b13
+	github.com/quorumlock/redlock v0.0.0-20270108212525-0916487d256a
 	github.com/valkey-io/valkey-go v1.0.81
 )
 
