@@ -173,10 +173,13 @@ type boundsChecker struct {
 	// applies returns the times at which the bounds hold for a client.
 	applies func(client int) []interval
 	indexes map[string]*callIndex
+	// permitsNeeded caches the results of permitsNeededAt.
+	permitsNeeded map[*call]int
 }
 
 func (cc *callChecker) withBounds(calls map[string][]*call, b bounds, applies func(client int) []interval) *boundsChecker {
 	bc := &boundsChecker{callChecker: cc, bounds: b, applies: applies, indexes: make(map[string]*callIndex)}
+	bc.permitsNeeded = make(map[*call]int)
 	for name, list := range calls {
 		bc.indexes[name] = newCallIndex(list, bc.rejoinsDuringHandoffs(name, calls), b, cc.health)
 	}

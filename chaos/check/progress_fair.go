@@ -48,15 +48,22 @@ func (cc *callChecker) findUnfairOrder(calls []*call) {
 
 // tookSparePermit reports whether a call has passed a Fair waiter for a permit, but has left a free permit for every
 // earlier waiter. Fair waiters are served one or two at a time, and a call that does not wait in their order may use the
-// permits that none of them needs (R15). The nodes know only of the calls that have had time to join the queue.
+// permits that none of them needs (R15).
 func (bc *boundsChecker) tookSparePermit(waiter, later *call) bool {
 	isFairPermitWaiter := waiter.Mode == history.Permit && waiter.uses(fault.FairFeature)
 	keepsOrder := later.waits() && later.uses(fault.FairFeature)
-	calls := bc.indexes[waiter.Name].calls
-	if !isFairPermitWaiter || keepsOrder || !bc.steps.spend(len(calls)) {
-		return false
+	return isFairPermitWaiter && !keepsOrder && bc.permitsNeededAt(later) <= waiter.Permits
+}
+
+// permitsNeededAt returns how many permits are held, or wanted by earlier waiters, when a call acquires its own. The
+// nodes know only of the calls that have had time to join the queue. The result is cached, because one call may pass many
+// waiters. It is zero if the budget is exhausted.
+func (bc *boundsChecker) permitsNeededAt(later *call) int {
+	calls := bc.indexes[later.Name].calls
+	needed, isCached := bc.permitsNeeded[later]
+	if isCached || !bc.steps.spend(len(calls)) {
+		return needed
 	}
-	needed := 0
 	for _, c := range calls {
 		holds := c.Kind == history.Hold && c.served <= later.served && later.served < c.End
 		waitsAhead := c.waits() && c.Call+bc.enqueue < later.Call && c.served > later.served
@@ -64,7 +71,8 @@ func (bc *boundsChecker) tookSparePermit(waiter, later *call) bool {
 			needed++
 		}
 	}
-	return needed <= waiter.Permits
+	bc.permitsNeeded[later] = needed
+	return needed
 }
 
 // afterFirstWaits returns the calls that began at least a node timeout after the first waiting call of their process.

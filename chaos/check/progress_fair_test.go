@@ -76,6 +76,47 @@ func TestLaterCallMayTakeAPermitThatNoFairWaiterNeeds(t *testing.T) {
 	}
 }
 
+// Twenty calls take spare permits while 60 Fair waiters are served. One pass over the calls for each suffices.
+func TestSparePermitsWithinASmallBudget(t *testing.T) {
+	var text strings.Builder
+	for i := range 60 {
+		fmt.Fprintf(&text, "hold 0 %d 2s mode=permit permits=100 features=fair\n", 7*(i+1))
+	}
+	for i := range 20 {
+		fmt.Fprintf(&text, "hold %d %d %d mode=permit permits=100 once=true\n", 70+10*i, 71+10*i, 75+10*i)
+	}
+	assertNoBudgetFindsAnOvertaker(t, text.String(), 10_000)
+}
+
+func TestLostTurnWithinASmallBudget(t *testing.T) {
+	assertNoBudgetFindsAnOvertaker(t, `
+		hold 0 1 200 mode=permit permits=2
+		hold 0 1 200 mode=permit permits=2
+		hold 5 901 1s mode=permit permits=2
+		hold 100 201 900 mode=permit permits=2
+		hold 101 201 900 mode=permit permits=2
+	`, 200)
+}
+
+// assertNoBudgetFindsAnOvertaker checks that a correct history of permits passes with enough steps. With fewer it may be
+// undecided, but must not become a violation.
+func assertNoBudgetFindsAnOvertaker(t *testing.T, text string, enough budget) {
+	t.Helper()
+	header, records := mustParseHistory(t, text+"plan work permits")
+	header.RoundTrip = simulatedRoundTrip
+	defer func(was budget) { maxSteps = was }(maxSteps)
+	var result Result
+	for maxSteps = 0; maxSteps <= enough; maxSteps += enough / 100 {
+		result = Records(header, records, Tally{}).Result("progress")
+		if result.Counts[Overtaken] > 0 {
+			t.Fatalf("with %d steps: %+v", maxSteps, result.Counts)
+		}
+	}
+	if result.Verdict != True {
+		t.Errorf("with %d steps: %+v", enough, result.Counts)
+	}
+}
+
 // The finding about overtaken Fair calls marks the wait of the first such call, and not the hold that follows it.
 func TestUnfairOrderIsLocatedAtTheFirstOvertakenWait(t *testing.T) {
 	h, records := mustParseHistory(t, fairCallHistory(5, "fair", 0))

@@ -9,15 +9,18 @@ import (
 )
 
 // permitsOfLostTurn is how many permits later calls may acquire when a waiter loses its turn: the one that the waiter
-// requested, and the one that was handed to it meanwhile. A waiter is allowed only one lost turn, because the rule would
-// otherwise excuse any order in a busy semaphore.
+// requested, and the one that was handed to it meanwhile. R14 does not limit how often this happens. The check allows
+// only this many permits in one wait, because it would otherwise excuse any order in a busy semaphore.
 const permitsOfLostTurn = 2
 
-// firstUnexplainedOvertaker returns the first call that must not overtake a waiter, or nil. It skips the calls that the
-// rules for semaphores allow to pass.
+// firstUnexplainedOvertaker returns the first call that overtook a waiter during a wait, or nil. It skips the calls that
+// the rules for semaphores allow to pass.
 func (bc *boundsChecker) firstUnexplainedOvertaker(waiter *call, wait interval) *call {
 	first := bc.indexes[waiter.Name].order.overtaker(waiter.Mode, wait.from, bc.bounds)
-	if first == nil || first.served >= wait.to || waiter.Mode != history.Permit {
+	if first == nil || first.served >= wait.to {
+		return nil
+	}
+	if waiter.Mode != history.Permit {
 		return first
 	}
 	lostPermits := 0
@@ -26,6 +29,8 @@ func (bc *boundsChecker) firstUnexplainedOvertaker(waiter *call, wait interval) 
 		case bc.tookSparePermit(waiter, later):
 		case lostPermits < permitsOfLostTurn && bc.mayHaveLostTurn(waiter, later):
 			lostPermits++
+		case bc.steps < 0:
+			return nil // The call may have had an excuse. The history is reported as undecided.
 		default:
 			return later
 		}

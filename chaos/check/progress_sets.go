@@ -79,6 +79,7 @@ func (bc *boundsChecker) lastRejoin(d *demand, window interval) (last time.Durat
 			reservedNames++
 		}
 	}
+	// With two of each, there are two different sets that reserve two different locks.
 	if reservedNames < 2 || len(sets) < 2 {
 		return 0
 	}
