@@ -14,7 +14,7 @@ jobs:
       matrix:
         step: [long, newest, goredis]
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: 210
     steps:
       - uses: actions/checkout@v5
         with:
