@@ -121,15 +121,16 @@ func TestShortRenewalsOfLongLocksEnd(t *testing.T) {
 	runOnThreePersistentNodes(t, "when MaxHold is reached", func(t *fixture, locker *redlock.Locker) {
 		// A confirmed check ends short renewals too, so some MaxHold must fall well between two checks.
 		maxHolds := []time.Duration{20 * time.Second, 21 * time.Second, 22 * time.Second, 23 * time.Second}
-		began := time.Now()
 		var locks []*redlock.Lock
+		var acquiredAt []time.Time
 		for _, maxHold := range maxHolds {
 			locks = append(locks, t.mustAcquire(locker, "lock:"+maxHold.String(), redlock.TTL(longTTL), redlock.MaxHold(maxHold)))
+			acquiredAt = append(acquiredAt, time.Now())
 		}
 		t.keepInQuarantine(t.Nodes()[:3], 35*time.Second, func() {})
 		for i, lock := range locks {
 			t.requireErrorMatches(lock.Err(), redlock.ErrLost)
-			overrun := lock.Until().Sub(began) - maxHolds[i]
+			overrun := lock.Until().Sub(acquiredAt[i]) - maxHolds[i]
 			t.assertTrue(overrun > 0 && overrun < 10*time.Second, "%s has ended %v after its MaxHold", lock.Name(), overrun)
 		}
 	})
