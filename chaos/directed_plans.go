@@ -25,8 +25,18 @@ type directedPlan struct {
 	complete func(p fault.Plan) fault.Plan
 }
 
-// directedPlans is ordered so that a mistake usually fails the plan with the matching advice first.
+// directedPlans is ordered so that a mistake usually fails the plan with the matching advice first. The plan for tokens
+// needs every node to vote. It is not first, because a lock may ignore a node for a TTL after a random plan has restarted it.
 var directedPlans = []directedPlan{
+	{
+		exposes:   []check.Kind{check.DoubleGrant},
+		situation: "the holder calls Unlock after more than a TTL",
+		advice: "Check that a key is deleted only if it has the caller's unique value, that the validity counts from " +
+			"before the request, and that the lock is renewed for as long as it is reported as held. Many calls " +
+			"compete in this plan, so also check that the acquisition is atomic, needs more than half of all nodes, and " +
+			"fails after an error",
+		complete: lateUnlockPlan,
+	},
 	{
 		exposes:   []check.Kind{check.TokenRepeated, check.TokenBack},
 		situation: "successive holders reach different majorities",
@@ -35,14 +45,6 @@ var directedPlans = []directedPlan{
 		needs:       []fault.Kind{fault.Cut},
 		needsTokens: true,
 		complete:    rotatingMajorityPlan,
-	},
-	{
-		exposes:   []check.Kind{check.DoubleGrant},
-		situation: "the holder calls Unlock after more than a TTL",
-		advice: "Check that a key is deleted only if it has the caller's unique value, that the validity counts from " +
-			"before the request, and that the lock is renewed for as long as it is reported as held. Many calls " +
-			"compete in this plan, so also check that the acquisition is atomic, and fails after an error",
-		complete: lateUnlockPlan,
 	},
 	{
 		exposes:   []check.Kind{check.DoubleGrant},
