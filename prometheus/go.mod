@@ -4,7 +4,7 @@ go 1.27.0
 
 require (
 	github.com/prometheus/client_golang v1.25.0
-	github.com/quorumlock/redlock v0.0.0-20270109012116-3fd27f3c0c30
+	github.com/quorumlock/redlock v0.0.0-20270109090856-1fb0563baf79
 )
 
 require (
