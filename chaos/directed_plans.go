@@ -26,7 +26,7 @@ type directedPlan struct {
 }
 
 // directedPlans is ordered so that a mistake usually fails the plan with the matching advice first. The plan for tokens
-// needs every node to vote. It is not first, because a lock may ignore a node for a TTL after a random plan has restarted it.
+// needs every node to vote, so it runs second. By then, a node that a random plan restarted has left its quarantine.
 var directedPlans = []directedPlan{
 	{
 		exposes:   []check.Kind{check.DoubleGrant},

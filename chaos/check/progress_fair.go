@@ -57,7 +57,7 @@ func (bc *boundsChecker) tookSparePermit(waiter, later *call) bool {
 
 // permitsNeededAt returns how many permits are held, or wanted by earlier waiters, when a call acquires its own. The
 // nodes know only of the calls that have had time to join the queue. The result is cached, because one call may pass many
-// waiters. It is zero if the budget is exhausted.
+// waiters. If the budget does not allow a new count, the result is zero, which excuses the call.
 func (bc *boundsChecker) permitsNeededAt(later *call) int {
 	calls := bc.indexes[later.Name].calls
 	needed, isCached := bc.permitsNeeded[later]
