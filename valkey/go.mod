@@ -3,7 +3,7 @@ module github.com/quorumlock/redlock/valkey
 go 1.27.0
 
 require (
-	github.com/quorumlock/redlock v0.0.0-20270109090856-1fb0563baf79
+	github.com/quorumlock/redlock v0.0.0-20270109091254-683a0455b43c
 	github.com/valkey-io/valkey-go v1.0.81
 )
 
