@@ -14,6 +14,9 @@ const (
 	// maxOvertakenPercent is the largest percentage of Fair calls that may be overtaken. The exceptions that R14 makes
 	// for single calls stay below it.
 	maxOvertakenPercent = 10
+	// uncountedPermitWaiters is how many overtaken calls for a semaphore do not count. Two waiters may request permits
+	// concurrently (R14). They are rarely overtaken, but then in bursts, one of which can exceed the percentage of few calls.
+	uncountedPermitWaiters = 2
 )
 
 // findUnfairOrder adds a finding if too many Fair calls for a lock or a permit were overtaken by other Fair calls while
@@ -37,7 +40,11 @@ func (cc *callChecker) findUnfairOrder(calls []*call) {
 			overtaken = append(overtaken, c)
 		}
 	}
-	if 100*len(overtaken) > maxOvertakenPercent*len(fair) {
+	counted := len(overtaken)
+	if fair[0].Permits > 1 {
+		counted -= uncountedPermitWaiters
+	}
+	if 100*counted > maxOvertakenPercent*len(fair) {
 		first := overtaken[0]
 		cc.found.add(Overtaken, recordList(first.Record),
 			"%s: %d of %d Fair calls were overtaken by later calls, starting with the call by %s at %v (limit %d%%)",

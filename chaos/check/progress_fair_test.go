@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/quorumlock/redlock/chaos/history"
 )
 
 // fairCallHistory returns a history of 40 calls for one lock, 5 ms apart from 1010 ms, in which the first swaps pairs
@@ -40,6 +42,30 @@ func TestFewFairCallsMayBeOvertaken(t *testing.T) {
 	} {
 		h, records := mustParseHistory(t, fairCallHistory(c.swaps, c.features, c.firstWait))
 		h.RoundTrip = time.Millisecond
+		if got := findingCounts(t, Records(h, records, Tally{}).Result("progress")); got != c.want {
+			t.Errorf("%+v: found %q", c, got)
+		}
+	}
+}
+
+// Two more Fair calls may be overtaken at a semaphore, unless it has only one permit.
+func TestFewFairCallsForPermitsMayBeOvertaken(t *testing.T) {
+	for _, c := range []struct {
+		swaps, permits int
+		want           string
+	}{
+		{swaps: 6, permits: 2},
+		{swaps: 7, permits: 2, want: "overtaken"},
+		{swaps: 5, permits: 1, want: "overtaken"},
+	} {
+		// The calls compete for one permit, because any other stays held.
+		text := fairCallHistory(c.swaps, "fair", 0) + strings.Repeat("hold 0 1 2s\n", c.permits-1)
+		h, records := mustParseHistory(t, text)
+		h.RoundTrip = time.Millisecond
+		for i := range records {
+			records[i].Mode = history.Permit
+			records[i].Permits = c.permits
+		}
 		if got := findingCounts(t, Records(h, records, Tally{}).Result("progress")); got != c.want {
 			t.Errorf("%+v: found %q", c, got)
 		}
