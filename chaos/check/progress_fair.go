@@ -12,11 +12,12 @@ const (
 	// minFairCalls is the number of Fair calls that a lock needs before the percentage of overtaken calls is checked.
 	minFairCalls = 30
 	// maxOvertakenPercent is the largest percentage of Fair calls that may be overtaken. The exceptions that R14 makes
-	// for single calls stay below it.
+	// for single calls stay below it, except at a semaphore.
 	maxOvertakenPercent = 10
-	// uncountedPermitWaiters is how many overtaken calls for a semaphore do not count. Two waiters may request permits
-	// concurrently (R14). They are rarely overtaken, but then in bursts, one of which can exceed the percentage of few calls.
-	uncountedPermitWaiters = 2
+	// extraOvertakenPermitCalls is how many more calls may be overtaken at a semaphore. Waiters that request permits
+	// concurrently can pass each other (R14). This is rare, but happens in bursts, which can exceed the percentage in a
+	// short run.
+	extraOvertakenPermitCalls = 2
 )
 
 // findUnfairOrder adds a finding if too many Fair calls for a lock or a permit were overtaken by other Fair calls while
@@ -40,15 +41,15 @@ func (cc *callChecker) findUnfairOrder(calls []*call) {
 			overtaken = append(overtaken, c)
 		}
 	}
-	counted := len(overtaken)
+	limit := len(fair) * maxOvertakenPercent / 100
 	if fair[0].Permits > 1 {
-		counted -= uncountedPermitWaiters
+		limit += extraOvertakenPermitCalls
 	}
-	if 100*counted > maxOvertakenPercent*len(fair) {
+	if len(overtaken) > limit {
 		first := overtaken[0]
 		cc.found.add(Overtaken, recordList(first.Record),
-			"%s: %d of %d Fair calls were overtaken by later calls, starting with the call by %s at %v (limit %d%%)",
-			first.Name, len(overtaken), len(fair), clientLabel(first.Record), first.Call, maxOvertakenPercent)
+			"%s: %d of %d Fair calls were overtaken by later calls, starting with the call by %s at %v (limit %d)",
+			first.Name, len(overtaken), len(fair), clientLabel(first.Record), first.Call, limit)
 		cc.found.locateLast(interval{first.Call, first.served})
 	}
 }

@@ -55,6 +55,7 @@ func TestFewFairCallsForPermitsMayBeOvertaken(t *testing.T) {
 		want           string
 	}{
 		{swaps: 6, permits: 2},
+		{swaps: 6, permits: 3},
 		{swaps: 7, permits: 2, want: "overtaken"},
 		{swaps: 5, permits: 1, want: "overtaken"},
 	} {
