@@ -220,6 +220,12 @@ func TestOffersToDepartedWaitersCauseFewRequests(t *testing.T) {
 	assertRunPassed(t, RunInTest(t, Config{Tier: Sim, Seed: 928, Runs: 1, Dir: Dir(t)}))
 }
 
+// In this overloaded plan, a poll lists only a leftover entry of the Locker itself. A Fair call of that Locker must still
+// wait for the other Lockers' calls behind that entry.
+func TestLeftoverEntryDoesNotLetAFairCallOvertake(t *testing.T) {
+	assertRunPassed(t, RunInTest(t, Config{Tier: Sim, Seed: 1800303096, Runs: 1, Dir: Dir(t)}))
+}
+
 // The search that long runs use for rare combinations, here Detach with a flush, stops at the first matching plan.
 func TestRarePairSearchStopsAtFirstMatch(t *testing.T) {
 	slowtest.SkipUnlessEnabledOrRace(t)

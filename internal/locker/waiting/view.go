@@ -31,6 +31,9 @@ func (a *agent) updateView(poll *Poll, i int, reply protocol.Reply) {
 		HasForeignValue: protocol.IsForeign(reply.Holder),
 		OtherEntries:    a.otherLockersEntriesAndRemoveStaleOwn(reply.QueueEntries),
 	}
+	if a.topic.isLock() {
+		view.RecordEndOfList(reply.QueueEntries)
+	}
 	lockIsFree := a.topic.isLock() && len(reply.Free) > 0
 	if reply.Left >= 0 && !lockIsFree {
 		// The node rounds the remaining time down to whole milliseconds.

@@ -46,13 +46,25 @@ type View struct {
 	offerNodeMicros uint64
 	// offerReceivedAt is the local time at which the node's latest message about a free slot arrived.
 	offerReceivedAt time.Time
-	// offeredTo is the queue entry to which the node last offered a free slot.
+	// offeredTo is the queue entry to which the node last offered a free slot, or at which the poll's list has ended.
 	offeredTo protocol.QueueEntry
 	// mayHaveUnlistedWriters is true if other Lockers may have writers queued behind offeredTo that OtherEntries
-	// lacks. A poll lists only their first writer, and a later message has shown that this writer has left.
+	// lacks. A poll lists only their first writer, and a later message has shown that this writer has left. See also
+	// RecordEndOfList.
 	mayHaveUnlistedWriters bool
 	// slotsOfSkippedWaiters is how many slots are needed by the waiters that offers have removed from OtherEntries.
 	slotsOfSkippedWaiters int
+}
+
+// RecordEndOfList takes the entries that a poll has listed for a lock. That list ends at the first writer that the poll did
+// not name. If that is a leftover entry of the Locker itself, it hides the writers of other Lockers behind it.
+func (v *View) RecordEndOfList(listed []protocol.QueueEntry) {
+	for _, entry := range listed {
+		if !protocol.IsReader(entry.Value()) && !slices.Contains(v.OtherEntries, entry) {
+			v.mayHaveUnlistedWriters = true
+			v.offeredTo = entry
+		}
+	}
 }
 
 // RecordRelease records a node's message to a watcher that a slot has come free. Unlike an offer, it does not say

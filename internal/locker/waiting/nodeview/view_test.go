@@ -22,3 +22,24 @@ func TestOfferThatOvertakesAPollReplacesItsFreeSlots(t *testing.T) {
 		t.Errorf("free slots: got %v, want only the offered slot 1", polled.FreeSlots)
 	}
 }
+
+// The local call has ticket 5. A poll lists the first entry and the first writer, which may be the Locker's own.
+func TestOwnWriterAtTheEndOfTheListHidesOtherWriters(t *testing.T) {
+	type entries = []protocol.QueueEntry
+	local := writer("a", 5)
+	for name, test := range map[string]struct {
+		listed, others entries
+		mayHide        bool
+	}{
+		"an earlier own writer":      {entries{writer("a", 1)}, nil, true},
+		"the local call itself":      {entries{local}, nil, false},
+		"an own reader":              {entries{reader("a", 1)}, nil, false},
+		"a writer of another Locker": {entries{writer("b", 1)}, entries{writer("b", 1)}, false},
+	} {
+		view := View{OtherEntries: test.others}
+		view.RecordEndOfList(test.listed)
+		if got := view.MayHideWriterAheadOf(local); got != test.mayHide {
+			t.Errorf("%s: got %t", name, got)
+		}
+	}
+}
