@@ -31,7 +31,8 @@ func (a *agent) updateView(poll *Poll, i int, reply protocol.Reply) {
 		HasForeignValue: protocol.IsForeign(reply.Holder),
 		OtherEntries:    a.otherLockersEntriesAndRemoveStaleOwn(reply.QueueEntries),
 	}
-	if a.topic.isLock() {
+	// An incomplete view holds calls back, so a poll must be due that removes the leftover entry.
+	if a.topic.isLock() && len(a.waiterIDsToRemove) > 0 {
 		view.RecordEndOfList(reply.QueueEntries)
 	}
 	lockIsFree := a.topic.isLock() && len(reply.Free) > 0

@@ -56,8 +56,9 @@ type View struct {
 	slotsOfSkippedWaiters int
 }
 
-// RecordEndOfList takes the entries that a poll has listed for a lock. That list ends at the first writer that the poll did
-// not name. If that is a leftover entry of the Locker itself, it hides the writers of other Lockers behind it.
+// RecordEndOfList marks the view of a lock as incomplete if the poll's list has a writer of the Locker itself. A node lists
+// only the first writer that the poll did not name, so other Lockers' writers may be queued behind that entry. OtherEntries
+// must already be set.
 func (v *View) RecordEndOfList(listed []protocol.QueueEntry) {
 	for _, entry := range listed {
 		if !protocol.IsReader(entry.Value()) && !slices.Contains(v.OtherEntries, entry) {
@@ -141,7 +142,7 @@ func (v *View) AdmitsReaders() bool { return v.HeldByReaders || v.HasFreeSlot() 
 func (v *View) MayHideWriters() bool { return v.mayHaveUnlistedWriters }
 
 // MayHideWriterAheadOf reports whether an unlisted writer may come before the entry. None comes before the entry that the
-// node has offered the lock to.
+// node has offered the lock to, or at which the poll's list has ended.
 func (v *View) MayHideWriterAheadOf(entry protocol.QueueEntry) bool {
 	return v.mayHaveUnlistedWriters && v.offeredTo.Before(entry)
 }
