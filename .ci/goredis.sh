@@ -14,7 +14,7 @@ with_newest_go_redis() {
 lint_newest_go_redis() {
 	local packages=("${go_redis_packages[@]}" ./redlock)
 	step 'newest go-redis: go vet' with_more_memory with_newest_go_redis go vet "${packages[@]}"
-	step 'newest go-redis: staticcheck' with_more_memory with_newest_go_redis go run "$staticcheck" -tags newestgoredis "${packages[@]}"
+	step 'newest go-redis: staticcheck' with_more_memory with_newest_go_redis "$scratch/bin/staticcheck" -tags newestgoredis "${packages[@]}"
 }
 
 # require_no_dns fails if the tests of one of the given packages could send DNS queries.
