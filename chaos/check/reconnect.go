@@ -2,6 +2,7 @@ package check
 
 import (
 	"regexp"
+	"strings"
 
 	"github.com/quorumlock/redlock/chaos/fault"
 	"github.com/quorumlock/redlock/chaos/history"
@@ -20,7 +21,7 @@ func (r run) checkReconnect() Result {
 	// In real time a node may miss its timeout just because the machine is busy.
 	answersInTime := r.RoundTrip < stage.NodeTimeout(r.plan.TTL)
 	for _, try := range tries {
-		if try.Outcome == history.Unknown && (answersInTime || closedConnection.MatchString(try.Text)) {
+		if try.Outcome == history.Unknown && (answersInTime || foundConnectionClosed(try)) {
 			found.add(NoReconnect, recordList(try),
 				"%s was free and the nodes were healthy, but after they closed idle "+
 					"connections, a non-blocking call by %s failed at %v: %s",
@@ -28,6 +29,17 @@ func (r run) checkReconnect() Result {
 		}
 	}
 	return found.toResult(Result{Name: "reconnect", Claim: C3, Waived: !r.Progress, Checked: len(tries)})
+}
+
+// foundConnectionClosed reports whether a request of the call failed on a closed connection. A node that is marked as
+// down gets no request. Its error names only the last of several earlier failures, and the others may be timeouts.
+func foundConnectionClosed(call history.Record) bool {
+	for nodeError := range strings.SplitSeq(call.Text, "; ") {
+		if closedConnection.MatchString(nodeError) && !strings.Contains(nodeError, "marked as down") {
+			return true
+		}
+	}
+	return false
 }
 
 // triesAfterClose returns the first non-blocking call for each private lock after each Close fault. It omits calls that
