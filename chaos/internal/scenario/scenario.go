@@ -144,6 +144,7 @@ func (a Actor) WithName(name string) Actor {
 // AttemptLock requests the lock, and returns nil if the call fails or times out. Either result is recorded.
 func (a Actor) AttemptLock(how workload.How) *Hold {
 	lock, r := a.Acquire(a.scenario.Ctx, a.name, how)
+	awaitRemainingRequests()
 	if lock == nil {
 		return nil
 	}
@@ -153,6 +154,10 @@ func (a Actor) AttemptLock(how workload.How) *Hold {
 	a.scenario.holds = append(a.scenario.holds, h)
 	return h
 }
+
+// awaitRemainingRequests keeps the next step of a schedule from overtaking the requests of a call, which returns as
+// soon as a majority has replied. The clock of a synctest bubble advances only after every undelayed request is done.
+func awaitRemainingRequests() { time.Sleep(time.Nanosecond) }
 
 // MustLock is like AttemptLock, but ends the schedule with an error if the actor does not acquire the lock.
 func (a Actor) MustLock(how workload.How) *Hold {
@@ -206,6 +211,7 @@ func (h *Hold) Unlock() {
 		h.endOnce(func() {
 			time.Sleep(10 * time.Millisecond)
 			h.actor.Free(h.Held, h.Record)
+			awaitRemainingRequests()
 		})
 	}
 }
