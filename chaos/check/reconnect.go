@@ -21,7 +21,7 @@ func (r run) checkReconnect() Result {
 	// In real time a node may miss its timeout just because the machine is busy.
 	answersInTime := r.RoundTrip < stage.NodeTimeout(r.plan.TTL)
 	for _, try := range tries {
-		if try.Outcome == history.Unknown && (answersInTime || foundConnectionClosed(try)) {
+		if try.Outcome == history.Unknown && (answersInTime || failedOnClosedConnection(try)) {
 			found.add(NoReconnect, recordList(try),
 				"%s was free and the nodes were healthy, but after they closed idle "+
 					"connections, a non-blocking call by %s failed at %v: %s",
@@ -31,9 +31,9 @@ func (r run) checkReconnect() Result {
 	return found.toResult(Result{Name: "reconnect", Claim: C3, Waived: !r.Progress, Checked: len(tries)})
 }
 
-// foundConnectionClosed reports whether a request of the call failed on a closed connection. A node that is marked as
-// down gets no request. Its error names only the last of several earlier failures, and the others may be timeouts.
-func foundConnectionClosed(call history.Record) bool {
+// failedOnClosedConnection reports whether a request of the call failed on a closed connection. It ignores nodes that
+// are marked as down, because their errors show only the latest failure, and earlier failures may have been timeouts.
+func failedOnClosedConnection(call history.Record) bool {
 	for nodeError := range strings.SplitSeq(call.Text, "; ") {
 		if closedConnection.MatchString(nodeError) && !strings.Contains(nodeError, "marked as down") {
 			return true

@@ -10,7 +10,7 @@ import (
 
 // On a busy machine, two timeouts and one closed connection mark a node as down, and later calls report only the closed
 // connection. In real time, the checker must therefore blame only a call that found a connection closed itself.
-func TestReconnectExcusesOnlyWhatABusyMachineExplains(t *testing.T) {
+func TestReconnectIgnoresNodesMarkedAsDownInRealTime(t *testing.T) {
 	const (
 		realRoundTrip = 2500 * time.Millisecond
 		failedCall    = "plan work leader\nfault 1s 1s nodes=1,2,3 : 1s node 1,2,3 close\n" +
@@ -31,8 +31,8 @@ func TestReconnectExcusesOnlyWhatABusyMachineExplains(t *testing.T) {
 		{"real time, closed", realRoundTrip, closed, NoReconnect},
 		{"real time, timed out", realRoundTrip, timedOut, ""},
 		{"real time, marked as down", realRoundTrip, markedDown, ""},
-		{"real time, marked as down and then closed", realRoundTrip, markedDown + "; " + closed, NoReconnect},
-		{"real time, closed and then marked as down", realRoundTrip, closed + "; " + markedDown, NoReconnect},
+		{"real time, closed listed last", realRoundTrip, markedDown + "; " + closed, NoReconnect},
+		{"real time, closed listed first", realRoundTrip, closed + "; " + markedDown, NoReconnect},
 		{"simulated time, timed out", simulatedRoundTrip, timedOut, NoReconnect},
 		{"simulated time, marked as down", simulatedRoundTrip, markedDown, NoReconnect},
 	}

@@ -155,8 +155,8 @@ func (a Actor) AttemptLock(how workload.How) *Hold {
 	return h
 }
 
-// awaitRemainingRequests keeps the next step of a schedule from overtaking the requests of a call, which returns as
-// soon as a majority has replied. The clock of a synctest bubble advances only after every undelayed request is done.
+// awaitRemainingRequests is needed because a call returns as soon as a quorum has replied. In a synctest bubble, the
+// sleep lets the call's other requests finish, unless a link delays them. In real time it has no effect.
 func awaitRemainingRequests() { time.Sleep(time.Nanosecond) }
 
 // MustLock is like AttemptLock, but ends the schedule with an error if the actor does not acquire the lock.
