@@ -304,6 +304,7 @@ func TestShutdownNamesTheLocksOfAllGroups(t *testing.T) {
 			context.AfterFunc(lock.Context(), func() { _ = lock.Unlock(t.Context()) })
 			names = append(names, name)
 		}
+		synctest.Wait() // Lock returns after a quorum has replied, but the error lists only nodes that were sent the lock.
 		for _, n := range slices.Concat(fleets[0].Nodes(), fleets[1].Nodes()) {
 			n.Kill()
 		}
