@@ -46,7 +46,7 @@ type Message struct {
 	// semaphore slot.
 	Next string
 	// Rival is the ticket (queue sort key) of the first waiter that belongs to another Locker, or 0 if there is none.
-	// It is set only by a Handoff with a Suffix.
+	// It is set only in a MessageGranted.
 	Rival uint64
 	// FreeSlots is the number of free slots in a MessageIdle or MessageLongIdle. A lock has one slot.
 	FreeSlots int
@@ -67,7 +67,7 @@ func ParseMessage(text string) (message Message, ok bool) {
 		message.Token = parser.nextNumber()
 	}
 	message.Next = parser.nextField()
-	// The last field is optional. It is sent only when a Handoff with a Suffix hands the key off.
+	// Only a MessageGranted has the last field.
 	if parser.rest != "" {
 		message.Rival = parser.nextNumber()
 	}

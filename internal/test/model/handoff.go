@@ -59,11 +59,9 @@ func (s *Server) giveToWaiter(rules *protocol.Rules, req *protocol.Request, hold
 	if abstention != nil || s.isLong(rules, ttl) {
 		return false
 	}
-	var more []string
+	served, competitor := q.findServedAndCompetitor(next, slot)
 	if toAgent {
-		served, competitor := q.findServedAndCompetitor(next, slot)
 		q.remove(cmp.Or(served, next.waiter))
-		more = append(more, decimal(int64(competitor)))
 	} else {
 		q.remove(next.waiter)
 	}
@@ -78,7 +76,7 @@ func (s *Server) giveToWaiter(rules *protocol.Rules, req *protocol.Request, hold
 	if req.Slots > protocol.MaxSlotsReadDirectly {
 		s.recordHandedKey(next.agent(), req.Key, ttl)
 	}
-	if !s.publish(protocol.MessageGranted, req.Key, value, token, successor, more...) {
+	if !s.publish(protocol.MessageGranted, req.Key, value, token, successor, decimal(int64(competitor))) {
 		return false
 	}
 	s.set(req.Key, value, ttl)

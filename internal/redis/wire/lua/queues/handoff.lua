@@ -113,17 +113,13 @@ local function hand_over(entry)
   if abstention or tonumber(ttl) > max_ttl then
     return false
   end
-  local served, rival
-  if to_agent then
-    served, rival = find_served_and_rival(entry)
-  end
-  remove_entry(queue, served or entry)
+  local served, rival = find_served_and_rival(entry)
+  -- An entry whose own value is handed off must leave the queue, because a value may be used only once (R1).
+  remove_entry(queue, to_agent and served or entry)
   -- The message about a permit names no successor, who would be outdated when that permit is released.
   local following = is_permit and '' or successor(queue, slot)
-  local message = {'granted', key, value, string.format('%.0f', new_token(floor)), following}
-  if to_agent then
-    table.insert(message, string.format('%.0f', rival))
-  end
+  local token = string.format('%.0f', new_token(floor))
+  local message = {'granted', key, value, token, following, string.format('%.0f', rival)}
   if giver then
     record_hand_over(queue, giver, agent, score, now_millis())
     record_handed_key(queue, agent, slots, key, ttl, now_millis())
