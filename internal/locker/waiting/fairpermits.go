@@ -12,7 +12,7 @@ import "slices"
 // isFairForPermit reports whether the call is Fair and wants one of several permits. The permit of a semaphore that has
 // only one is handed off as a lock is, because its handoffs cannot overlap.
 func (c *Call) isFairForPermit() bool {
-	return c.Fair && c.Kind == Single && c.Topics[0].Slots > 1
+	return c.Fair && c.Kind == Single && c.Topics[0].hasSeveralSlots()
 }
 
 // awaitsPollAfterFairTurn reports whether the entry is that of a Fair call for a permit, and the call is in its round or is

@@ -44,6 +44,9 @@ type Topic struct {
 
 func (t Topic) isLock() bool { return t.Slots == 0 }
 
+// hasSeveralSlots reports whether handoffs of the topic can overlap, in which case they cannot keep an exact order.
+func (t Topic) hasSeveralSlots() bool { return t.Slots > 1 }
+
 // slotOf returns the slot number of a key. The result ok is false if the key does not belong to the topic.
 func (t Topic) slotOf(key string) (slot int, ok bool) {
 	if t.isLock() {

@@ -69,7 +69,7 @@ local function new_token(floor)
   return raise_counter(KEYS[4], ARGV[5], ARGV[6], floor, max_token)
 end
 
--- find_served_and_rival returns two things for the agent that owns named_entry. The first is the entry that the agent
+-- find_served_and_rival returns two things for the Locker that owns named_entry. The first is the entry that its agent
 -- will serve: its first that accepts a handoff, or nil. The second is the ticket of the first waiter of any other
 -- Locker, or 0. To bound the cost, the search ends 32 entries after that waiter. For a lock it ends at that waiter: the
 -- agent may hand the key off again, and its later entries must then still be in the queue.
@@ -114,7 +114,8 @@ local function hand_over(entry)
     return false
   end
   local served, rival = find_served_and_rival(entry)
-  -- An entry whose own value is handed off must leave the queue, because a value may be used only once (R1).
+  -- Without an agent, the key gets the entry's own value. That entry must then leave the queue, because a value may be
+  -- used only once (R1).
   remove_entry(queue, to_agent and served or entry)
   -- The message about a permit names no successor, who would be outdated when that permit is released.
   local following = is_permit and '' or successor(queue, slot)
