@@ -67,7 +67,7 @@ func ParseMessage(text string) (message Message, ok bool) {
 		message.Token = parser.nextNumber()
 	}
 	message.Next = parser.nextField()
-	// Only a MessageGranted has the last field, and the script of b57d51e3 omits it if the entry has no agent.
+	// Only a MessageGranted has the last field. A handoff by release b57d51e3 omits it if the entry has no agent.
 	if parser.rest != "" {
 		message.Rival = parser.nextNumber()
 	}

@@ -44,7 +44,8 @@ type Topic struct {
 
 func (t Topic) isLock() bool { return t.Slots == 0 }
 
-// hasSeveralSlots reports whether handoffs of the topic can overlap, in which case they cannot keep an exact order.
+// hasSeveralSlots reports whether the topic is a semaphore with more than one permit. Its handoffs can overlap, and
+// then do not keep the order of the queue.
 func (t Topic) hasSeveralSlots() bool { return t.Slots > 1 }
 
 // slotOf returns the slot number of a key. The result ok is false if the key does not belong to the topic.
