@@ -116,6 +116,8 @@ func (a *agent) handleGrantMessage(i int, addressee *queueEntry, msg protocol.Me
 	}
 	if grant.messageCount() >= a.machine.majority() || a.machine.closed {
 		a.settleOrPostponeGrant(grant)
+	} else if a.splitHandoffsHaveRemovedAllEntries() {
+		a.pollNow()
 	}
 	return true
 }

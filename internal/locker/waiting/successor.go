@@ -56,6 +56,26 @@ func (a *agent) handoffsMayOverlap() bool {
 	return a.now().Sub(a.lastPermitReleasedAt) < 2*a.propagationGracePeriod()
 }
 
+// splitHandoffsHaveRemovedAllEntries reports whether every node has handed off a permit for each call, although no
+// permit has a majority. The nodes then tell this Locker of no free permit until a poll restores its entries.
+func (a *agent) splitHandoffsHaveRemovedAllEntries() bool {
+	if !a.topic.hasSeveralSlots() || a.callCount == 0 {
+		return false
+	}
+	for i := range a.machine.cfg.Nodes {
+		handoffs := 0
+		for _, grant := range a.pendingGrants {
+			if grant.Nodes[i].MessageReceived {
+				handoffs++
+			}
+		}
+		if handoffs < a.callCount {
+			return false
+		}
+	}
+	return true
+}
+
 // designateSuccessor picks one of the first waiters, records that a permit is being handed to that waiter, and
 // returns the waiter's ID. waiters must be in the order of arrival. The result is "" if there is none, or if the
 // first accepts no handoff.
