@@ -4,7 +4,7 @@ go 1.27.0
 
 require (
 	github.com/prometheus/client_golang v1.25.0
-	github.com/quorumlock/redlock v0.0.0-20270109191017-41d5a427e281
+	github.com/quorumlock/redlock v0.0.0-20270109200153-e45770322bce
 )
 
 require (

@@ -3,7 +3,7 @@ module github.com/quorumlock/redlock/rueidis
 go 1.27.0
 
 require (
-	github.com/quorumlock/redlock v0.0.0-20270109191017-41d5a427e281
+	github.com/quorumlock/redlock v0.0.0-20270109200153-e45770322bce
 	github.com/redis/rueidis v1.0.80
 )
 
