@@ -116,8 +116,9 @@ func (a *agent) handleGrantMessage(i int, addressee *queueEntry, msg protocol.Me
 	}
 	if grant.messageCount() >= a.machine.majority() || a.machine.closed {
 		a.settleOrPostponeGrant(grant)
-	} else if a.splitHandoffsHaveRemovedAllEntries() {
-		a.pollNow()
+	}
+	if a.pendingGrantsHaveRemovedAllEntries() {
+		a.pollWithin(a.roundTrip) // The remaining messages may still complete a grant.
 	}
 	return true
 }

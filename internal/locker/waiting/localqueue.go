@@ -13,6 +13,8 @@ func (q *localQueue) listFor(entry *queueEntry) *list.List {
 	return &q.ordinary
 }
 
+func (q *localQueue) length() int { return q.ordinary.Len() + q.demoted.Len() }
+
 // entryIn returns the entry in a list element, or nil if the element is nil.
 func entryIn(element *list.Element) *queueEntry {
 	if element == nil {

@@ -56,24 +56,27 @@ func (a *agent) handoffsMayOverlap() bool {
 	return a.now().Sub(a.lastPermitReleasedAt) < 2*a.propagationGracePeriod()
 }
 
-// splitHandoffsHaveRemovedAllEntries reports whether every node has handed off a permit for each call, although no
-// permit has a majority. The nodes then tell this Locker of no free permit until a poll restores its entries.
-func (a *agent) splitHandoffsHaveRemovedAllEntries() bool {
-	if !a.topic.hasSeveralSlots() || a.callCount == 0 {
+// pendingGrantsHaveRemovedAllEntries reports whether a majority of the nodes has removed the entries of all waiting
+// calls, by handing off different permits. Those nodes no longer notify this Locker of free permits.
+func (a *agent) pendingGrantsHaveRemovedAllEntries() bool {
+	waiting := a.nonReaderQueue.length()
+	if !a.topic.hasSeveralSlots() || waiting == 0 {
 		return false
 	}
-	for i := range a.machine.cfg.Nodes {
-		handoffs := 0
+	nodesWithoutEntries := 0
+	for i := range a.viewsByNode {
+		removed := 0
 		for _, grant := range a.pendingGrants {
-			if grant.Nodes[i].MessageReceived {
-				handoffs++
+			// A poll that followed the handoff has already restored the entry.
+			if grant.Nodes[i].MessageReceived && grant.Nodes[i].nodeMicros >= a.viewsByNode[i].Clock.NodeMicros {
+				removed++
 			}
 		}
-		if handoffs < a.callCount {
-			return false
+		if removed >= waiting {
+			nodesWithoutEntries++
 		}
 	}
-	return true
+	return nodesWithoutEntries >= a.machine.majority()
 }
 
 // designateSuccessor picks one of the first waiters, records that a permit is being handed to that waiter, and
