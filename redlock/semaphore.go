@@ -69,7 +69,7 @@ func (s *Semaphore) Acquire(ctx context.Context, opts ...LockOption) (*Lock, err
 //
 // If a permit cannot be acquired, TryAcquire returns:
 //
-//   - [ErrHeld] if all permits are held, or other callers acquired the available permits first.
+//   - [ErrHeld] if each permit is held, is being handed to a waiter, or is acquired by another caller first.
 //   - [ErrNoQuorum] if too few nodes responded.
 //
 // TryAcquire first requests a permit that is probably free, which takes one round trip. If that permit is held,
