@@ -69,7 +69,7 @@ func (s *Semaphore) Acquire(ctx context.Context, opts ...LockOption) (*Lock, err
 //
 // If a permit cannot be acquired, TryAcquire returns:
 //
-//   - [ErrHeld] if each permit is held, is being handed to a waiter, or is acquired by another caller first.
+//   - [ErrHeld] if every permit is held, on its way to a waiter, or acquired by another caller first.
 //   - [ErrNoQuorum] if too few nodes responded.
 //
 // TryAcquire first requests a permit that is probably free, which takes one round trip. If that permit is held,

@@ -144,14 +144,16 @@ func splitPermits(calls []*call, b bounds) (kept []interval) {
 	var releases, waits []interval
 	for _, c := range calls {
 		releases = append(releases, interval{c.End, c.Freed})
-		if c.waits() {
+		mayHaveQueued := c.waits() && c.served-c.Call > b.round
+		acceptsHandoff := c.Set == 0 && !c.uses(fault.FairFeature)
+		if mayHaveQueued && acceptsHandoff {
 			waits = append(waits, interval{c.Call, c.served})
 		}
 	}
 	races := intersection(covered(releases, 2), covered(waits, 1))
 	for _, c := range calls {
 		if c.Mode == history.Permit && touches(races, interval{c.End, c.Freed}) {
-			// The holder itself counts as present until the start of this interval.
+			// The interval starts when the holder stops counting as present, so that the permit is not counted twice.
 			kept = append(kept, interval{c.blocksUntil + b.grant, c.Freed + 2*b.grace + b.grant})
 		}
 	}

@@ -118,7 +118,8 @@ func (a *agent) handleGrantMessage(i int, addressee *queueEntry, msg protocol.Me
 		a.settleOrPostponeGrant(grant)
 	}
 	if a.pendingGrantsHaveRemovedAllEntries() {
-		a.pollWithin(a.roundTrip) // The remaining messages may still complete a grant.
+		// Wait for a round trip, because the remaining messages may still complete a grant.
+		a.pollWithin(a.roundTrip)
 	}
 	return true
 }

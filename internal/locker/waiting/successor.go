@@ -67,7 +67,7 @@ func (a *agent) pendingGrantsHaveRemovedAllEntries() bool {
 	for i := range a.viewsByNode {
 		removed := 0
 		for _, grant := range a.pendingGrants {
-			// A poll that followed the handoff has already restored the entry.
+			// Skip a handoff that precedes the last poll, because that poll has restored the entry.
 			if grant.Nodes[i].MessageReceived && grant.Nodes[i].nodeMicros >= a.viewsByNode[i].Clock.NodeMicros {
 				removed++
 			}
