@@ -80,7 +80,7 @@ func newCallIndex(calls []*call, rejoins []interval, b bounds, h health) *callIn
 	index.contended = map[history.Mode][]interval{
 		history.Exclusive: covered(present, 2),
 		history.Shared:    covered(writers, 1),
-		history.Permit:    covered(append(present, splitPermits(calls, b)...), permits+1),
+		history.Permit:    covered(append(present, splitPermits(calls, permits, b)...), permits+1),
 	}
 	return index
 }
@@ -136,28 +136,6 @@ func splits(calls []*call, rejoins []interval, b bounds) []interval {
 		races[i].to += cost
 	}
 	return covered(races, 1)
-}
-
-// splitPermits returns one interval for each permit whose release has raced with another release while a call waited.
-// The nodes may have handed that permit to different waiters, which keep it for up to two grace periods (R13).
-func splitPermits(calls []*call, b bounds) (kept []interval) {
-	var releases, waits []interval
-	for _, c := range calls {
-		releases = append(releases, interval{c.End, c.Freed})
-		mayHaveQueued := c.waits() && c.served-c.Call > b.round
-		acceptsHandoff := c.Set == 0 && !c.uses(fault.FairFeature)
-		if mayHaveQueued && acceptsHandoff {
-			waits = append(waits, interval{c.Call, c.served})
-		}
-	}
-	races := intersection(covered(releases, 2), covered(waits, 1))
-	for _, c := range calls {
-		if c.Mode == history.Permit && touches(races, interval{c.End, c.Freed}) {
-			// The interval starts when the holder stops counting as present, so that the permit is not counted twice.
-			kept = append(kept, interval{c.blocksUntil + b.grant, c.Freed + 2*b.grace + b.grant})
-		}
-	}
-	return kept
 }
 
 // nearlyFull returns the times at which splits explain all unused permits. Splits may explain two permits or a tenth of

@@ -1,0 +1,78 @@
+package check
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/quorumlock/redlock/chaos/fault"
+	"github.com/quorumlock/redlock/chaos/history"
+)
+
+// splitPermits returns one interval for each permit whose release has raced with another release while a call waited.
+// The nodes may have handed that permit to different waiters, which keep it for up to two grace periods (R13).
+func splitPermits(calls []*call, permits int, b bounds) (kept []interval) {
+	raced := racingReleases(calls, b)
+	var split []interval
+	for _, c := range raced {
+		split = append(split, interval{c.End, c.Freed + 2*b.grace + b.grant})
+	}
+	endSplitsAtGrants(split, calls, permits)
+	for i, c := range raced {
+		// The interval starts when the holder stops counting as present, so that the permit is not counted twice.
+		if from := c.blocksUntil + b.grant; from < split[i].to {
+			kept = append(kept, interval{from, split[i].to})
+		}
+	}
+	return kept
+}
+
+// racingReleases returns the holds whose release overlaps another release while a queued call accepts handoffs. They are
+// sorted by the end of the release.
+func racingReleases(calls []*call, b bounds) (raced []*call) {
+	var releases, waits []interval
+	for _, c := range calls {
+		releases = append(releases, interval{c.End, c.Freed})
+		mayHaveQueued := c.waits() && c.served-c.Call > b.round
+		acceptsHandoff := c.Set == 0 && !c.uses(fault.FairFeature)
+		if mayHaveQueued && acceptsHandoff {
+			waits = append(waits, interval{c.Call, c.served})
+		}
+	}
+	races := intersection(covered(releases, 2), covered(waits, 1))
+	for _, c := range calls {
+		if c.Mode == history.Permit && touches(races, interval{c.End, c.Freed}) {
+			raced = append(raced, c)
+		}
+	}
+	slices.SortStableFunc(raced, func(x, y *call) int { return cmp.Compare(x.Freed, y.Freed) })
+	return raced
+}
+
+// endSplitsAtGrants shortens the splits so that held and split permits together never exceed the number of permits.
+// The history does not say which permit a call received, so it ends the splits that come first in the slice.
+func endSplitsAtGrants(split []interval, calls []*call, permits int) {
+	var grants, ends []time.Duration
+	for _, c := range calls {
+		if c.Kind == history.Hold && c.Mode == history.Permit {
+			grants = append(grants, c.served)
+			ends = append(ends, max(c.served, min(c.End, history.End(c.Record))))
+		}
+	}
+	slices.Sort(grants)
+	slices.Sort(ends)
+	for i, at := range grants {
+		ended, _ := slices.BinarySearch(ends, at+1)
+		unheld := permits - max(0, i+1-ended)
+		for j := len(split) - 1; j >= 0; j-- {
+			if at < split[j].from || at >= split[j].to {
+				continue
+			}
+			if unheld > 0 {
+				unheld--
+			} else {
+				split[j].to = at
+			}
+		}
+	}
+}
