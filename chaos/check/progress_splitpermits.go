@@ -28,7 +28,7 @@ func splitPermits(calls []*call, permits int, b bounds) (kept []interval) {
 }
 
 // racingReleases returns the holds whose release overlaps another release while a queued call accepts handoffs. They are
-// sorted by the end of the release.
+// sorted by the start of the release.
 func racingReleases(calls []*call, b bounds) (raced []*call) {
 	var releases, waits []interval
 	for _, c := range calls {
@@ -45,34 +45,39 @@ func racingReleases(calls []*call, b bounds) (raced []*call) {
 			raced = append(raced, c)
 		}
 	}
-	slices.SortStableFunc(raced, func(x, y *call) int { return cmp.Compare(x.Freed, y.Freed) })
+	slices.SortStableFunc(raced, func(x, y *call) int { return cmp.Compare(x.End, y.End) })
 	return raced
 }
 
 // endSplitsAtGrants shortens the splits so that held and split permits together never exceed the number of permits.
-// The history does not say which permit a call received, so it ends the splits that come first in the slice.
+// The history does not say which permit a call received, so it ends the splits that would expire first, which leaves
+// the longest excuse. The splits must be sorted by their start.
 func endSplitsAtGrants(split []interval, calls []*call, permits int) {
 	var grants, ends []time.Duration
 	for _, c := range calls {
 		if c.Kind == history.Hold && c.Mode == history.Permit {
 			grants = append(grants, c.served)
-			ends = append(ends, max(c.served, min(c.End, history.End(c.Record))))
+			ends = append(ends, max(c.served, history.End(c.Record)))
 		}
 	}
 	slices.Sort(grants)
 	slices.Sort(ends)
+	var active []*interval
+	started := 0
 	for i, at := range grants {
+		for ; started < len(split) && split[started].from <= at; started++ {
+			active = append(active, &split[started])
+		}
+		active = slices.DeleteFunc(active, func(s *interval) bool { return s.to <= at })
 		ended, _ := slices.BinarySearch(ends, at+1)
-		unheld := permits - max(0, i+1-ended)
-		for j := len(split) - 1; j >= 0; j-- {
-			if at < split[j].from || at >= split[j].to {
-				continue
-			}
-			if unheld > 0 {
-				unheld--
-			} else {
-				split[j].to = at
-			}
+		held := max(0, i+1-ended)
+		surplus := min(len(active), held+len(active)-permits)
+		if surplus <= 0 {
+			continue
+		}
+		slices.SortFunc(active, func(x, y *interval) int { return cmp.Compare(x.to, y.to) })
+		for _, s := range active[:surplus] {
+			s.to = at
 		}
 	}
 }
