@@ -40,7 +40,8 @@ type callIndex struct {
 // that gives up does not count, because a stream of such waiters would hide that the lock is free. Fair calls for
 // permits are served one or two at a time, so no permit is spare during the turn of such a call.
 func newCallIndex(calls []*call, rejoins []interval, b bounds, h health) *callIndex {
-	index := &callIndex{calls: calls, splits: splits(calls, rejoins, b), order: newGrantOrder(calls)}
+	moves := queueMoves(calls, rejoins, b)
+	index := &callIndex{calls: calls, splits: splits(calls, moves, b), order: newGrantOrder(calls)}
 	permits := 1
 	var used, present, writers, fairTurns []interval
 	for _, c := range calls {
@@ -80,7 +81,7 @@ func newCallIndex(calls []*call, rejoins []interval, b bounds, h health) *callIn
 	index.contended = map[history.Mode][]interval{
 		history.Exclusive: covered(present, 2),
 		history.Shared:    covered(writers, 1),
-		history.Permit:    covered(append(present, splitPermits(calls, permits, b)...), permits+1),
+		history.Permit:    covered(append(present, splitPermits(calls, moves, permits, b)...), permits+1),
 	}
 	return index
 }
@@ -101,16 +102,11 @@ func (index *callIndex) writerAt(at time.Duration) *call {
 	return index.writes[granted-1]
 }
 
-// splits returns the times at which the nodes may have given a name or a permit to different callers. A split needs no
-// fault, only two requests that reach the nodes in different orders. A release can race with a waiter that enters or
-// leaves the queues, including a set that returns to them at one of the times in rejoins. For permits, any two releases
-// or first rounds can race as well.
-func splits(calls []*call, rejoins []interval, b bounds) []interval {
-	var releases, forPermits []interval
+// queueMoves returns the times at which the nodes may disagree about the waiters, because one enters or leaves the
+// queues. That includes a set that returns to them at one of the times in rejoins.
+func queueMoves(calls []*call, rejoins []interval, b bounds) []interval {
 	moves := slices.Clone(rejoins)
 	for _, c := range calls {
-		release := interval{c.End, c.Freed}
-		releases = append(releases, release)
 		if c.waits() {
 			moves = append(moves, interval{c.Call, min(c.Call+b.enqueue, c.served)})
 		}
@@ -122,6 +118,18 @@ func splits(calls []*call, rejoins []interval, b bounds) []interval {
 			// A waiter that is demoted leaves the queues and enters them again.
 			moves = append(moves, interval{c.demotable.from, min(c.demotable.to+b.enqueue, c.served)})
 		}
+	}
+	return moves
+}
+
+// splits returns the times at which the nodes may have given a name or a permit to different callers. A split needs no
+// fault, only two requests that reach the nodes in different orders. A release can race with one of the queue moves.
+// For permits, any two releases or first rounds can race as well.
+func splits(calls []*call, moves []interval, b bounds) []interval {
+	var releases, forPermits []interval
+	for _, c := range calls {
+		release := interval{c.End, c.Freed}
+		releases = append(releases, release)
 		if c.Mode == history.Permit {
 			forPermits = append(forPermits, release, interval{c.Call, min(c.Call+b.round, c.served)})
 		}

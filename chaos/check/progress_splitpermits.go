@@ -9,12 +9,13 @@ import (
 	"github.com/quorumlock/redlock/chaos/history"
 )
 
-// splitPermits returns one interval for each permit whose release has raced with another release while a call waited.
-// The nodes may have handed that permit to different waiters, which keep it for up to two grace periods (R13).
-func splitPermits(calls []*call, permits int, b bounds) (kept []interval) {
-	raced := racingReleases(calls, b)
+// splitPermits returns one interval for each permit that the nodes may have handed off differently. A waiter that
+// receives a permit from a minority keeps it there for up to two grace periods (R13).
+func splitPermits(calls []*call, moves []interval, permits int, b bounds) (kept []interval) {
+	raced := racingReleases(calls, moves, b)
 	var split []interval
 	for _, c := range raced {
+		// The split starts with the release, because any grant from then on may be for this permit.
 		split = append(split, interval{c.End, c.Freed + 2*b.grace + b.grant})
 	}
 	endSplitsAtGrants(split, calls, permits)
@@ -27,9 +28,10 @@ func splitPermits(calls []*call, permits int, b bounds) (kept []interval) {
 	return kept
 }
 
-// racingReleases returns the holds whose release overlaps another release while a queued call accepts handoffs. They are
-// sorted by the start of the release.
-func racingReleases(calls []*call, b bounds) (raced []*call) {
+// racingReleases returns the holds whose release overlaps another release or a queue move, while a queued call accepts
+// handoffs. One such call is enough, because each node may hand it a different permit. The holds are sorted by the start
+// of the release.
+func racingReleases(calls []*call, moves []interval, b bounds) (raced []*call) {
 	var releases, waits []interval
 	for _, c := range calls {
 		releases = append(releases, interval{c.End, c.Freed})
@@ -39,7 +41,8 @@ func racingReleases(calls []*call, b bounds) (raced []*call) {
 			waits = append(waits, interval{c.Call, c.served})
 		}
 	}
-	races := intersection(covered(releases, 2), covered(waits, 1))
+	overlaps := slices.Concat(covered(releases, 2), intersection(releases, moves))
+	races := intersection(overlaps, waits)
 	for _, c := range calls {
 		if c.Mode == history.Permit && touches(races, interval{c.End, c.Freed}) {
 			raced = append(raced, c)
