@@ -29,17 +29,24 @@ func splitPermits(calls []*call, moves []interval, permits int, b bounds) (kept 
 }
 
 // racingReleases returns the holds whose release overlaps another release or a queue move, while a queued call accepts
-// handoffs. One such call is enough, because each node may hand it a different permit. The holds are sorted by the start
-// of the release.
+// handoffs. They are sorted by the start of the release.
+//
+// One queued call is enough. Each node may hand it a different permit, and if some nodes are down, a permit that it
+// keeps on one node may be free on too few others.
 func racingReleases(calls []*call, moves []interval, b bounds) (raced []*call) {
 	var releases, waits []interval
 	for _, c := range calls {
 		releases = append(releases, interval{c.End, c.Freed})
 		mayHaveQueued := c.waits() && c.served-c.Call > b.round
 		acceptsHandoff := c.Set == 0 && !c.uses(fault.FairFeature)
-		if mayHaveQueued && acceptsHandoff {
-			waits = append(waits, interval{c.Call, c.served})
+		if !mayHaveQueued || !acceptsHandoff {
+			continue
 		}
+		wait := interval{c.Call, c.served}
+		if c.gaveUp() {
+			wait.to += b.round // The call returns before the nodes have removed its entry.
+		}
+		waits = append(waits, wait)
 	}
 	overlaps := slices.Concat(covered(releases, 2), intersection(releases, moves))
 	races := intersection(overlaps, waits)
