@@ -4,7 +4,7 @@ go 1.27.0
 
 require (
 	github.com/prometheus/client_golang v1.25.0
-	github.com/quorumlock/redlock v0.0.0-20270110010034-e1489325ce49
+	github.com/quorumlock/redlock v0.0.0-20270110021745-ac30e9e03ba3
 )
 
 require (
