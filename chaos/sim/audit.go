@@ -55,7 +55,11 @@ func (w *world) recordViolations(state redlock.State) {
 	checkValue := func(value string, nodes []int) {
 		// If the faults of the plan can undo a release, a value on a majority is treated like a value on a minority.
 		mayReappear := mayUndoReleases(w.plan) || w.mayReappearFromBackup(value) || w.mayReappearAfterReplacement(value)
-		onMajority := len(nodes) >= quorum.Majority(w.plan.Nodes) && !mayReappear
+		unexplained := nodes
+		for _, l := range w.lockers {
+			unexplained = l.ledger.withoutLateRequests(value, unexplained)
+		}
+		onMajority := len(unexplained) >= quorum.Majority(w.plan.Nodes) && !mayReappear
 		if why := w.violation(state.Name, value, onMajority); why != "" {
 			w.record(history.Record{Kind: history.Leftover, Name: state.Name, Nodes: nodes, Text: why})
 		}

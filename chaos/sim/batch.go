@@ -120,6 +120,7 @@ func (b *batch) execute() {
 	}
 	answers := m.execute(b.commands)
 	b.recordCopies()
+	b.recordLateRequests()
 	if !b.isDuplicate {
 		b.admitNext()
 		b.maybeDeliverAgain()

@@ -20,9 +20,9 @@ import (
 // whether a value that is still on a node at the end of the run is a violation (see audit).
 //
 // The library gives two guarantees. First, a key that was never returned to a caller lives for at most the MaxTTL,
-// unless the application receives an error about it. Second, a released lease does not reappear. A killed application
-// cannot receive an error, so it may leave behind the leases that it held or had requested itself. It must not leave a
-// lease that a node merely handed off to it.
+// unless the application receives an error about it, or a late request sets it during or after Close. Second, a released
+// lease does not reappear. A killed application cannot receive an error, so it may leave behind the leases that it held
+// or had requested itself. It must not leave a lease that a node merely handed off to it.
 //
 // A lock that is not unlocked in time is left to expire. Close must then name it, unless it was lost. A running
 // MinHold is no excuse, because a lease that the audit still finds has outlasted its MinHold by more than the MaxTTL.
@@ -44,6 +44,13 @@ type ledger struct {
 	abandoned map[string]bool
 	// unreported holds those of the abandoned values that Close need not name.
 	unreported map[string]bool
+
+	// isClosing is true once Close or Shutdown has been called.
+	isClosing bool
+	// releaseExecuted holds the values for which a node has executed a release.
+	releaseExecuted map[valueOnNode]bool
+	// setLate holds those of them that a request may have set afterwards, while isClosing was true.
+	setLate map[valueOnNode]bool
 }
 
 // leaseState is the state of a lease from the caller's point of view.
@@ -63,6 +70,7 @@ func newLedger(lockerNumber int, maxTTL time.Duration) *ledger {
 		meta: fmt.Sprint("locker-", lockerNumber), maxTTL: maxTTL,
 		requested: make(map[string]bool), replaced: make(map[string]time.Time), returned: make(map[string]leaseState),
 		abandoned: make(map[string]bool), unreported: make(map[string]bool),
+		releaseExecuted: make(map[valueOnNode]bool), setLate: make(map[valueOnNode]bool),
 	}
 }
 
@@ -81,9 +89,8 @@ func (l *ledger) recordCommand(words []any) {
 		if l.killed || !setsKey || req.TTL <= l.maxTTL {
 			continue
 		}
-		l.requested[req.Value] = true
-		for _, entry := range req.All {
-			l.requested[entry.Value] = true
+		for _, value := range valuesOf(req) {
+			l.requested[value] = true
 		}
 	}
 }

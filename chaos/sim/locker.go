@@ -128,6 +128,7 @@ func (l *locker) Close() error { return l.closeWith((*redlock.Locker).Close) }
 func (l *locker) closeWith(closeOne func(*redlock.Locker) error) error {
 	// The delays keep Close from coinciding with the timeout of a request, or with another Close.
 	time.Sleep(2 * tickPeriod)
+	l.ledger.recordStartOfClose()
 	var second sync.WaitGroup
 	var secondErr error
 	if l.Second != nil {
