@@ -8,8 +8,8 @@ import (
 )
 
 // A request can reach a node after its rollback, because the simulated network delivers it even if its connection was
-// reset, as a proxy does. A Locker repeats the rollback only until it is closed (R5). So the audit tolerates a key that
-// such a request sets once Close has begun.
+// reset, as a proxy does. An open Locker repeats the rollback, but any repetition during Close may be the last one. So
+// the audit tolerates a key that such a request sets once Close has begun.
 
 // valueOnNode identifies a value on the node with the given number.
 type valueOnNode struct {
@@ -25,21 +25,21 @@ func (b *batch) recordLateRequests() {
 	for _, words := range b.commands {
 		command, _ := wire.ParseCommand(words)
 		for _, req := range command.Requests {
-			b.ledger.recordExecution(b.conn.master.number, req)
+			b.ledger.recordExecution(b.conn.master.number, req, b.sentAt)
 		}
 	}
 }
 
-// recordExecution records that a node has executed a request of the Locker.
-func (l *ledger) recordExecution(node int, req protocol.Request) {
+// recordExecution records that a node has executed a request that the Locker sent at the given time.
+func (l *ledger) recordExecution(node int, req protocol.Request, sentAt int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, value := range valuesOf(req) {
 		stored := valueOnNode{value, node}
 		if req.Op == protocol.OpRelease {
-			l.releaseExecuted[stored] = true
+			l.releaseSentAt[stored] = max(l.releaseSentAt[stored], sentAt)
 			delete(l.setLate, stored)
-		} else if protocol.MaySetKey(&req) && l.isClosing && l.releaseExecuted[stored] {
+		} else if protocol.MaySetKey(&req) && l.isClosing && sentAt < l.releaseSentAt[stored] {
 			l.setLate[stored] = true
 		}
 	}

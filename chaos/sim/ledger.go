@@ -47,9 +47,9 @@ type ledger struct {
 
 	// isClosing is true once Close or Shutdown has been called.
 	isClosing bool
-	// releaseExecuted holds the values for which a node has executed a release.
-	releaseExecuted map[valueOnNode]bool
-	// setLate holds those of them that a request may have set afterwards, while isClosing was true.
+	// releaseSentAt holds when the Locker sent the latest release of a value that a node has executed.
+	releaseSentAt map[valueOnNode]int64
+	// setLate holds the values whose request was overtaken by such a release, and arrived while isClosing was true.
 	setLate map[valueOnNode]bool
 }
 
@@ -70,7 +70,7 @@ func newLedger(lockerNumber int, maxTTL time.Duration) *ledger {
 		meta: fmt.Sprint("locker-", lockerNumber), maxTTL: maxTTL,
 		requested: make(map[string]bool), replaced: make(map[string]time.Time), returned: make(map[string]leaseState),
 		abandoned: make(map[string]bool), unreported: make(map[string]bool),
-		releaseExecuted: make(map[valueOnNode]bool), setLate: make(map[valueOnNode]bool),
+		releaseSentAt: make(map[valueOnNode]int64), setLate: make(map[valueOnNode]bool),
 	}
 }
 
