@@ -4,7 +4,7 @@ go 1.27.0
 
 require (
 	github.com/prometheus/client_golang v1.25.0
-	github.com/quorumlock/redlock v0.0.0-20270110021745-ac30e9e03ba3
+	github.com/quorumlock/redlock v0.0.0-20270110024004-bb57022caa04
 )
 
 require (
