@@ -38,6 +38,7 @@ import (
 	"github.com/quorumlock/redlock/chaos/nemesis"
 	"github.com/quorumlock/redlock/chaos/stage"
 	"github.com/quorumlock/redlock/chaos/workload"
+	lockerfleet "github.com/quorumlock/redlock/internal/locker/fleet"
 	"github.com/quorumlock/redlock/redlock"
 )
 
@@ -211,10 +212,12 @@ func (w *world) Arm(f fault.Fault, hit func(node int)) (disarm func()) {
 }
 
 // setMaxTTL changes the MaxTTL of the fleet, without retrying. If nodes do not answer, the new MaxTTL may be on only
-// some nodes or on none, and that state must be safe too.
+// some nodes or on none, and that state must be safe too. If all nodes have lost their data, the library refuses the
+// change, and the run continues without it.
 func (w *world) setMaxTTL(ctx context.Context, f fault.Fault, _ int) error {
 	_, err := w.operator.SetMaxTTL(ctx, f.By)
-	if errors.Is(err, redlock.ErrNoQuorum) {
+	mayBeEmpty := slices.ContainsFunc(w.plan.Faults, func(other fault.Fault) bool { return other.Kind.Forgets() })
+	if errors.Is(err, redlock.ErrNoQuorum) || mayBeEmpty && errors.Is(err, lockerfleet.ErrNoMaxTTL) {
 		return nil
 	}
 	return err
