@@ -31,8 +31,8 @@ func splitPermits(calls []*call, moves []interval, permits int, b bounds) (kept 
 // racingReleases returns the holds whose release overlaps another release or a queue move, while a queued call accepts
 // handoffs. They are sorted by the start of the release.
 //
-// One queued call is enough. Each node may hand it a different permit. And while some nodes are down, it can block a
-// permit by keeping it on a single node.
+// One queued call is enough. Each node may hand it a different permit. While some nodes are down, the call can also
+// block a permit by keeping it on a single node.
 func racingReleases(calls []*call, moves []interval, b bounds) (raced []*call) {
 	var releases, waits []interval
 	for _, c := range calls {

@@ -8,8 +8,9 @@ import (
 )
 
 // A request can reach a node after its rollback, because the simulated network delivers it even if its connection was
-// reset, as a proxy does. An open Locker repeats the rollback, but any repetition during Close may be the last one. So
-// the audit tolerates a key that such a request sets once Close has begun.
+// reset, as a proxy does. An open Locker repeats the rollback, but Close stops the repetitions at a time that the audit
+// does not know. So the audit tolerates the key of a request that a rollback has overtaken, if it arrives once Close has
+// begun.
 
 // valueOnNode identifies a value on the node with the given number.
 type valueOnNode struct {

@@ -47,7 +47,7 @@ type ledger struct {
 
 	// isClosing is true once Close or Shutdown has been called.
 	isClosing bool
-	// releaseSentAt holds when the Locker sent the latest release of a value that a node has executed.
+	// releaseSentAt holds, for each value and node, the send time of the latest release that the node has executed.
 	releaseSentAt map[valueOnNode]int64
 	// setLate holds the values whose request was overtaken by such a release, and arrived while isClosing was true.
 	setLate map[valueOnNode]bool

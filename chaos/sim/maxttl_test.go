@@ -11,7 +11,7 @@ import (
 	"github.com/quorumlock/redlock/redlock"
 )
 
-// The library refuses to change the MaxTTL of empty nodes. That fails the run only if no fault can have emptied them.
+// The library refuses to change the MaxTTL of empty nodes. That fails the run if no fault of the plan loses data.
 func TestSetMaxTTLOnEmptyNodes(t *testing.T) {
 	for kind, want := range map[fault.Kind]error{fault.Flush: nil, fault.Reset: redlock.ErrConfig} {
 		synctest.Test(t, func(t *testing.T) {

@@ -212,8 +212,8 @@ func (w *world) Arm(f fault.Fault, hit func(node int)) (disarm func()) {
 }
 
 // setMaxTTL changes the MaxTTL of the fleet, without retrying. If nodes do not answer, the new MaxTTL may be on only
-// some nodes or on none, and that state must be safe too. If all nodes have lost their data, the library refuses the
-// change, and the run continues without it.
+// some nodes or on none, and that state must be safe too. The library refuses the change if all nodes are empty. The
+// run then continues, provided that the plan has any fault that may lose data.
 func (w *world) setMaxTTL(ctx context.Context, f fault.Fault, _ int) error {
 	_, err := w.operator.SetMaxTTL(ctx, f.By)
 	mayBeEmpty := slices.ContainsFunc(w.plan.Faults, func(other fault.Fault) bool { return other.Kind.Forgets() })
