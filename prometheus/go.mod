@@ -4,7 +4,7 @@ go 1.27.0
 
 require (
 	github.com/prometheus/client_golang v1.25.0
-	github.com/quorumlock/redlock v0.0.0-20270110034914-0dfc43de40e4
+	github.com/quorumlock/redlock v0.0.0-20270110035123-f0f620595247
 )
 
 require (
