@@ -11,8 +11,8 @@ import (
 type stalledWaiter struct {
 	// waiterID identifies the waiter, and is "" if no waiter is stalled.
 	waiterID string
-	// stalledFor is how long the waiter had left the slot untaken at updatedAt. Time during which the waiter
-	// was behind a local call does not count.
+	// stalledFor is how long the waiter had left the slot untaken at updatedAt, including any time that it has inherited.
+	// Time during which the waiter was behind a local call does not count.
 	stalledFor time.Duration
 	updatedAt  time.Time
 	// isBehindLocalCall is true if a local call comes before the waiter, such as a set that has reserved the slot.
@@ -41,10 +41,25 @@ func (a *agent) trackStalledWaiter(anySlotFree bool) {
 		return
 	}
 	updated := stalledWaiter{waiterID: first.Waiter, updatedAt: a.now(), isBehindLocalCall: a.hasNonReaderAheadOf(first)}
-	if updated.waiterID == a.stalledWaiter.waiterID {
+	if updated.waiterID == a.stalledWaiter.waiterID || a.nextWaiterInheritsStall() {
 		updated.stalledFor = a.stalledWaiter.stallTime(a.now())
 	}
 	a.stalledWaiter = updated
+}
+
+// nextWaiterInheritsStall reports whether the stall time keeps running when another waiter becomes first. A stale key
+// can block many waiters, which may each give up too soon to count as stalled. That needs a node that is not known to
+// be free. With several slots, the earlier waiter may simply have acquired one of the others.
+func (a *agent) nextWaiterInheritsStall() bool {
+	if a.stalledWaiter.waiterID == "" || a.topic.hasSeveralSlots() {
+		return false
+	}
+	for i := range a.viewsByNode {
+		if !a.viewsByNode[i].HasFreeSlot() {
+			return true
+		}
+	}
+	return false
 }
 
 // hasNonReaderAheadOf reports whether a local call other than a reader is known to come before another Locker's
@@ -55,7 +70,7 @@ func (a *agent) hasNonReaderAheadOf(other protocol.QueueEntry) bool {
 }
 
 // queueHasStalled reports whether local calls may pass the waiters of other Lockers, because the first has left a slot
-// unused for too long. The entry of a dead waiter lapses before that, so a death does not disturb the order.
+// unused for too long. The entry of a dead waiter lapses before that, so one death does not disturb the order.
 func (a *agent) queueHasStalled() bool {
 	limit := a.machine.maxEntryLifetime() + a.machine.cfg.Heartbeat
 	return a.stalledWaiter.waiterID != "" && a.stalledWaiter.stallTime(a.now()) >= limit
