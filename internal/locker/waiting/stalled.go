@@ -41,17 +41,20 @@ func (a *agent) trackStalledWaiter(anySlotFree bool) {
 		return
 	}
 	updated := stalledWaiter{waiterID: first.Waiter, updatedAt: a.now(), isBehindLocalCall: a.hasNonReaderAheadOf(first)}
-	if updated.waiterID == a.stalledWaiter.waiterID || a.nextWaiterInheritsStall() {
+	if updated.waiterID == a.stalledWaiter.waiterID {
 		updated.stalledFor = a.stalledWaiter.stallTime(a.now())
+	} else if a.nextWaiterInheritsStall() {
+		// The time since the last update does not count, because the earlier waiter may have held the lock during it.
+		updated.stalledFor = a.stalledWaiter.stalledFor
 	}
 	a.stalledWaiter = updated
 }
 
-// nextWaiterInheritsStall reports whether the stall time keeps running when another waiter becomes first. A stale key
-// can block many waiters, which may each give up too soon to count as stalled. That needs a node that is not known to
-// be free. With several slots, the earlier waiter may simply have acquired one of the others.
+// nextWaiterInheritsStall reports whether the stall time carries over when another waiter becomes first. A node that is
+// not known to be free may have a stale key, which can block many waiters that each give up too soon to count as
+// stalled. Nothing carries over with several slots, because the earlier waiter may have acquired a different slot.
 func (a *agent) nextWaiterInheritsStall() bool {
-	if a.stalledWaiter.waiterID == "" || a.topic.hasSeveralSlots() {
+	if a.topic.hasSeveralSlots() {
 		return false
 	}
 	for i := range a.viewsByNode {
@@ -70,7 +73,8 @@ func (a *agent) hasNonReaderAheadOf(other protocol.QueueEntry) bool {
 }
 
 // queueHasStalled reports whether local calls may pass the waiters of other Lockers, because the first has left a slot
-// unused for too long. The entry of a dead waiter lapses before that, so one death does not disturb the order.
+// unused for too long. The entry of a dead waiter lapses before that, so a death does not disturb the order unless the
+// waiter has inherited stall time.
 func (a *agent) queueHasStalled() bool {
 	limit := a.machine.maxEntryLifetime() + a.machine.cfg.Heartbeat
 	return a.stalledWaiter.waiterID != "" && a.stalledWaiter.stallTime(a.now()) >= limit
