@@ -73,6 +73,9 @@ type call struct {
 	// slotAssignedByQueue is the semaphore slot to ask for when the call's turn in the queue has come.
 	slotAssignedByQueue int
 
+	// turnForbidsHandoff is true if the call's last turn came ahead of a waiter that may be dead.
+	turnForbidsHandoff bool
+
 	// isGuessing is true while the call asks for semaphore slots without knowing that they are free.
 	isGuessing bool
 

@@ -14,7 +14,9 @@ type stalledWaiter struct {
 	// stalledFor is how long the waiter had left the slot untaken at updatedAt, including any time that it has inherited.
 	// Time during which the waiter was behind a local call does not count.
 	stalledFor time.Duration
-	updatedAt  time.Time
+	// inherited is the part of stalledFor that comes from earlier waiters.
+	inherited time.Duration
+	updatedAt time.Time
 	// isBehindLocalCall is true if a local call comes before the waiter, such as a set that has reserved the slot.
 	isBehindLocalCall bool
 }
@@ -43,9 +45,11 @@ func (a *agent) trackStalledWaiter(anySlotFree bool) {
 	updated := stalledWaiter{waiterID: first.Waiter, updatedAt: a.now(), isBehindLocalCall: a.hasNonReaderAheadOf(first)}
 	if updated.waiterID == a.stalledWaiter.waiterID {
 		updated.stalledFor = a.stalledWaiter.stallTime(a.now())
+		updated.inherited = a.stalledWaiter.inherited
 	} else if a.nextWaiterInheritsStall() {
 		// The time since the last update does not count, because the earlier waiter may have held the lock during it.
 		updated.stalledFor = a.stalledWaiter.stalledFor
+		updated.inherited = updated.stalledFor
 	}
 	a.stalledWaiter = updated
 }
@@ -76,6 +80,15 @@ func (a *agent) hasNonReaderAheadOf(other protocol.QueueEntry) bool {
 // unused for too long. The entry of a dead waiter lapses before that, so a death does not disturb the order unless the
 // waiter has inherited stall time.
 func (a *agent) queueHasStalled() bool {
-	limit := a.machine.maxEntryLifetime() + a.machine.cfg.Heartbeat
-	return a.stalledWaiter.waiterID != "" && a.stalledWaiter.stallTime(a.now()) >= limit
+	return a.stalledWaiter.waiterID != "" && a.stalledWaiter.stallTime(a.now()) >= a.machine.stallLimit()
 }
+
+// passedWaiterMayBeDead reports whether the queue has stalled only because its first waiter inherited stall time.
+// That waiter has not yet shown that it is alive by renewing its entry.
+func (a *agent) passedWaiterMayBeDead() bool {
+	ownStallTime := a.stalledWaiter.stallTime(a.now()) - a.stalledWaiter.inherited
+	return a.queueHasStalled() && ownStallTime < a.machine.stallLimit()
+}
+
+// stallLimit returns how long the first waiter may leave a slot unused.
+func (m *Machine) stallLimit() time.Duration { return m.maxEntryLifetime() + m.cfg.Heartbeat }

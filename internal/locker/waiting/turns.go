@@ -32,6 +32,9 @@ func (m *Machine) wakeForAttempt(wakeup Wakeup, slot int) {
 	c := wakeup.Call
 	c.setState(callAttempting)
 	for _, entry := range c.entries {
+		if entry.agent.passedWaiterMayBeDead() {
+			wakeup.ForbidsHandoff = true
+		}
 		entry.agent.forgetGivenWay(entry)
 		entry.agent.beginAttempt(entry, slot)
 	}
