@@ -84,7 +84,7 @@ func (a *agent) queueHasStalled() bool {
 }
 
 // passedWaiterMayBeDead reports whether the queue has stalled only because its first waiter inherited stall time.
-// That waiter has not yet shown that it is alive by renewing its entry.
+// If that waiter is dead, its entry has not had the time to lapse.
 func (a *agent) passedWaiterMayBeDead() bool {
 	ownStallTime := a.stalledWaiter.stallTime(a.now()) - a.stalledWaiter.inherited
 	return a.queueHasStalled() && ownStallTime < a.machine.stallLimit()
