@@ -7,7 +7,7 @@ require (
 	github.com/google/uuid v1.6.0
 	github.com/hibiken/asynq v0.26.0
 	github.com/prometheus/client_golang v1.25.0
-	github.com/quorumlock/redlock v0.0.0-20270110041657-22c28e0c7e55
+	github.com/quorumlock/redlock v0.0.0-20270110053228-c700ca0b9e0e
 	github.com/quorumlock/redlock/gocron v0.0.0
 	github.com/quorumlock/redlock/prometheus v0.0.0
 	github.com/redis/go-redis/v9 v9.24.1

@@ -5,7 +5,7 @@ go 1.27.0
 require (
 	github.com/go-co-op/gocron/v2 v2.23.2
 	github.com/jonboulle/clockwork v0.5.0
-	github.com/quorumlock/redlock v0.0.0-20270110041657-22c28e0c7e55
+	github.com/quorumlock/redlock v0.0.0-20270110053228-c700ca0b9e0e
 )
 
 require (

@@ -3,7 +3,7 @@ module github.com/quorumlock/redlock/otel
 go 1.27.0
 
 require (
-	github.com/quorumlock/redlock v0.0.0-20270110041657-22c28e0c7e55
+	github.com/quorumlock/redlock v0.0.0-20270110053228-c700ca0b9e0e
 	go.opentelemetry.io/otel v1.48.0
 	go.opentelemetry.io/otel/metric v1.48.0
 	go.opentelemetry.io/otel/sdk v1.48.0

@@ -9,7 +9,7 @@ require (
 	github.com/jackc/pgx/v5 v5.14.1
 	github.com/lib/pq v1.12.3
 	github.com/prometheus/client_golang v1.25.0
-	github.com/quorumlock/redlock v0.0.0-20270110041657-22c28e0c7e55
+	github.com/quorumlock/redlock v0.0.0-20270110053228-c700ca0b9e0e
 	github.com/quorumlock/redlock/gocron v0.0.0
 	github.com/quorumlock/redlock/otel v0.0.0
 	github.com/quorumlock/redlock/prometheus v0.0.0
