@@ -1,14 +1,15 @@
 package workloads
 
 import (
+	"math"
 	"os"
 	"testing"
 
 	"github.com/quorumlock/redlock/internal/test/slowtest"
 )
 
-// seedCount returns how many workloads a test generates.
-func seedCount(short, long uint64) uint64 {
+// shortOrLong returns long if REDLOCK_TEST_LONG is set, and short otherwise.
+func shortOrLong(short, long uint64) uint64 {
 	if os.Getenv("REDLOCK_TEST_LONG") != "" {
 		return long
 	}
@@ -16,35 +17,58 @@ func seedCount(short, long uint64) uint64 {
 }
 
 func TestOrdinaryWorkloadsDoNotTimeOut(t *testing.T) {
-	compareWithArrivalOrder(t, ordinaryWorkload, result.allTimeouts)
+	compareWithArrivalOrder(t, ordinaryWorkload, result.allTimeouts, 1)
 }
 
+// A few workloads of the long sample time out only in some runs. Three runs make the number of harmed workloads vary
+// less.
 func TestTimeoutsEndSoonAfterADisturbance(t *testing.T) {
-	compareWithArrivalOrder(t, disturbedWorkload, result.lateTimeouts)
+	runs := shortOrLong(1, 3)
+	compareWithArrivalOrder(t, disturbedWorkload, result.lateTimeouts, runs)
 }
 
 // compareWithArrivalOrder fails the test if over 1% of the workloads are harmed, which means that they have timeouts
 // with the default options and none in arrival order. A small sample may contain one such workload.
-func compareWithArrivalOrder(t *testing.T, generate func(seed uint64) workload, countTimeouts func(result) int) {
+//
+// Each workload adds its probability of being harmed to the total, which is then rounded. The probability is estimated
+// from the given number of runs.
+func compareWithArrivalOrder(t *testing.T, generate func(seed uint64) workload, countTimeouts func(result) int, runs uint64) {
 	slowtest.SkipUnlessEnabled(t)
-	seeds := seedCount(30, 500)
-	var harmed uint64
+	seeds := shortOrLong(30, 500)
+	var total float64
 	for seed := range seeds {
 		w := generate(seed)
-		byDefault := run(t, w, defaultOrder)
-		if len(byDefault.finishedWork) == 0 {
-			t.Fatalf("no call has finished: %+v", w)
+		defaultRate := timeoutRate(t, w, defaultOrder, countTimeouts, runs)
+		if defaultRate == 0 {
+			continue
 		}
-		timeouts := countTimeouts(byDefault)
-		if timeouts > 0 && countTimeouts(run(t, w, arrivalOrder)) == 0 {
-			harmed++
-			t.Logf("%d timeouts, and none in arrival order: %+v", timeouts, w)
+		arrivalRate := timeoutRate(t, w, arrivalOrder, countTimeouts, runs)
+		total += defaultRate * (1 - arrivalRate)
+		if arrivalRate < 1 {
+			t.Logf("%.0f%% of the runs have timeouts by default, and %.0f%% in arrival order: %+v",
+				100*defaultRate, 100*arrivalRate, w)
 		}
 	}
-	t.Logf("%d of %d workloads are harmed", harmed, seeds)
+	harmed := uint64(math.Round(total))
+	t.Logf("%d of %d workloads are harmed (%.1f before rounding)", harmed, seeds, total)
 	if allowed := max(1, seeds/100); harmed > allowed {
 		t.Errorf("at most %d may be harmed", allowed)
 	}
+}
+
+// timeoutRate runs a workload repeatedly, and returns the fraction of the runs that have timeouts.
+func timeoutRate(t *testing.T, w workload, order queueOrder, countTimeouts func(result) int, runs uint64) float64 {
+	var withTimeouts float64
+	for range runs {
+		outcome := run(t, w, order)
+		if len(outcome.finishedWork) == 0 {
+			t.Fatalf("no call has finished in %s: %+v", order, w)
+		}
+		if countTimeouts(outcome) > 0 {
+			withTimeouts++
+		}
+	}
+	return withTimeouts / float64(runs)
 }
 
 // The other tests would also pass without any overload rule, but arrival order finishes only about half of this work.
@@ -63,7 +87,7 @@ func requireUsefulWork(t *testing.T, generate func(uint64, callStyle) workload, 
 	slowtest.SkipUnlessEnabled(t)
 	const wantLowestPercent = 50
 	for _, style := range []callStyle{doWithDeadline, lockWithDeadline} {
-		seeds := seedCount(6, 60)
+		seeds := shortOrLong(6, 60)
 		var sum float64
 		lowest := 100.0
 		for seed := range seeds {

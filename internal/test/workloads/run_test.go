@@ -17,12 +17,12 @@ import (
 const roundTrip = time.Millisecond
 
 // queueOrder selects whether the overload rule applies to the calls of a run.
-type queueOrder int
+type queueOrder string
 
 const (
-	defaultOrder queueOrder = iota
+	defaultOrder queueOrder = "the default order"
 	// arrivalOrder gives each call a Wait limit just before its deadline. Such calls are never demoted.
-	arrivalOrder
+	arrivalOrder queueOrder = "arrival order"
 )
 
 // runner runs one workload.
