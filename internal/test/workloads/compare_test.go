@@ -20,8 +20,8 @@ func TestOrdinaryWorkloadsDoNotTimeOut(t *testing.T) {
 	compareWithArrivalOrder(t, ordinaryWorkload, result.allTimeouts, 1)
 }
 
-// A few workloads of the long sample time out only in some runs. Three runs make the number of harmed workloads vary
-// less.
+// A few workloads of the long sample time out only in some runs. Averaging three runs reduces the variance of the
+// number of harmed workloads.
 func TestTimeoutsEndSoonAfterADisturbance(t *testing.T) {
 	runs := shortOrLong(1, 3)
 	compareWithArrivalOrder(t, disturbedWorkload, result.lateTimeouts, runs)
